@@ -1,4 +1,8 @@
-"""One router's request stream. Replies are buffered and sent in batches."""
+"""A storage node's end of a router's request stream: reads batches of requests, and sends the replies in batches.
+
+`RouterConnection` passes each received batch to `storagenode/serving/dispatch.py`, which answers every request through
+a `Responder`. Replies are encoded by hand as the fields of a `ReplyBatch`, which avoids copying large pages of items.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +28,9 @@ BATCH_BYTES = 1 << 20
 """A message to a router is cut at about this size, far below what the network carries."""
 UNSENT_BATCHES_MAX = 2
 """While this many full messages wait for the stream, its requests wait too."""
-WORKING_SECONDS = 0.1
-"""The interval between signs of life while replies are owed, a fifth of the default `silent_node_seconds`."""
-TELL_SECONDS = 0.05
+KEEP_ALIVE_INTERVAL_S = 0.1
+"""The interval between keep-alive messages while calls are unanswered: a fifth of the default `silent_node_seconds`."""
+REPORTED_DURATION_MIN_S = 0.05
 """Replies include the time spent on the node if it reaches this."""
 
 _REPLIES = storage_pb2.ReplyBatch.REPLIES_FIELD_NUMBER
@@ -41,8 +45,8 @@ _log = logging.getLogger(__name__)
 class RouterConnection:
     """The node's end of a router's stream. Requests that take `slow_seconds` or more are logged.
 
-    While it owes replies, it shows the router that the node lives, unless `is_stuck()`: then the router should look for
-    another node.
+    While calls are unanswered it sends keep-alive messages, so that the router does not take a busy node for a dead
+    one. It sends none while `is_stuck()`, as when the disk hangs: then the router should look for another node.
     """
 
     def __init__(
@@ -61,27 +65,28 @@ class RouterConnection:
         self._load = load
         self._is_stuck = is_stuck
         self.received_at = clock.boottime()  # when the newest batch came
-        self.owed = 0
-        """Calls that were received and not answered. The dispatcher counts them in."""
+        self.unanswered_calls = 0
+        """The dispatcher adds the calls that it receives, and `reply` subtracts them."""
         self.is_congested = False
+        """Whether the router reads replies more slowly than they are made."""
         self.backlog = Backlog(clock, tasks, load, lambda: self.is_congested, self.close)
-        self._full: list[bytes] = []  # messages that wait for the stream
-        self._parts: list[bytes] = []  # of the next one
+        self._full: list[bytes] = []  # complete messages that wait to be sent
+        self._parts: list[bytes] = []  # the pieces of the message that is being filled
         self._size = 0
         self.is_closed = False
         self._timer: asyncio.TimerHandle | None = None
-        self._sender = Sender(stream, self._messages, self.close)
+        self._sender = Sender(stream, self._take_messages, self.close)
 
     def reply(self, responder: Responder, result: int, *content: bytes) -> None:
-        """Send a reply with the next batch: field `result` of it is the serialized message `content`."""
+        """Add a reply to the next batch. `content` is the encoded result, and `result` its field in `Reply`."""
         if self.is_closed:
             return
-        self.owed -= responder.count or 1
+        self.unanswered_calls -= responder.count or 1
         head = _ID_TAG + varint(responder.id)
         if responder.count:
             head += number_field(storage_pb2.Reply.COUNT_FIELD_NUMBER, responder.count)
         seconds = self._clock.boottime() - responder.received_at
-        if seconds >= TELL_SECONDS:
+        if seconds >= REPORTED_DURATION_MIN_S:
             head += number_field(_NODE_MS, int(seconds * 1000))
             if seconds >= self._slow_seconds:
                 self._slow_log.add(responder.received_at + seconds, partial(responder.description, result, seconds))
@@ -91,28 +96,28 @@ class RouterConnection:
         self._parts += (before_bytes(_REPLIES, size), head, *content)
         self._size += size
         if self._size >= BATCH_BYTES:
-            self._cut()
+            self._finish_message()
             self.is_congested = len(self._full) >= UNSENT_BATCHES_MAX
         self._sender.wake()
 
     async def serve(self, handle: Callable[[storage_pb2.RequestBatch, int, RouterConnection], None]) -> None:
         """Hand every batch and its size in bytes to `handle` until the stream ends."""
-        worked = 0.0
+        busy_s = 0.0
         try:
             while (message := await self._stream.receive()) is not None and not self.is_closed:
                 began = self.received_at = self._clock.boottime()
                 batch = storage_pb2.RequestBatch.FromString(message)
                 handle(batch, len(message), self)
-                if self._timer is None and self.owed:
-                    self._timer = asyncio.get_running_loop().call_later(WORKING_SECONDS, self._show_life)
+                if self._timer is None and self.unanswered_calls:
+                    self._timer = asyncio.get_running_loop().call_later(KEEP_ALIVE_INTERVAL_S, self._send_keep_alive)
                 seconds = self._clock.boottime() - began
                 if batch.requests and batch.requests[0].request_id:  # only clients' requests have one
                     self._load.client_seconds += seconds
-                if (worked := worked + seconds) >= self._load.turn_seconds:
-                    worked = 0.0
+                if (busy_s := busy_s + seconds) >= self._load.turn_seconds:
+                    busy_s = 0.0
                     await asyncio.sleep(0)  # `receive` does not yield while messages are buffered
                 if self.backlog.queues:
-                    await self.backlog.room()
+                    await self.backlog.wait_for_room()
         finally:
             self.close()
 
@@ -124,27 +129,31 @@ class RouterConnection:
         self._stream.close()
         self.backlog.close()
 
-    def _show_life(self) -> None:
+    def _send_keep_alive(self) -> None:
         self._timer = None
-        if self.owed and not self.is_closed:
-            self._timer = asyncio.get_running_loop().call_later(WORKING_SECONDS, self._show_life)
+        if self.unanswered_calls and not self.is_closed:
+            self._timer = asyncio.get_running_loop().call_later(KEEP_ALIVE_INTERVAL_S, self._send_keep_alive)
             if not self._parts and not self._is_stuck():
                 self._parts.append(_WORKING)
                 self._sender.wake()
 
-    def _cut(self) -> None:
+    def _finish_message(self) -> None:
         self._full.append(b"".join(self._parts))
         self._parts, self._size = [], 0
 
-    def _messages(self) -> list[bytes]:
+    def _take_messages(self) -> list[bytes]:
         if self._parts:
-            self._cut()
+            self._finish_message()
         messages, self._full, self.is_congested = self._full, [], False
         return messages
 
 
 class Responder:
-    """Sends the reply to one request, or to `count` calls of a group. `first` is the index of its first call."""
+    """Sends the reply to one request, or to some calls of a *group*.
+
+    A group is a request that joins the writes of several clients; its calls have consecutive ids. For a group, `first`
+    is the index of this responder's first call and `count` their number. Otherwise `count` is 0.
+    """
 
     __slots__ = ("connection", "count", "first", "id", "received_at", "request", "size")
 
@@ -158,14 +167,14 @@ class Responder:
         self.received_at = connection.received_at
 
     def for_calls(self, skipped: int, count: int) -> Responder:
-        """The responder of some calls of this group. With a count of 0, one is answered as if it had come alone."""
+        """Return a responder for `count` calls after the first `skipped`. With 0, one call gets an ungrouped reply."""
         part = Responder(self.connection, self.request)
         part.id, part.first = self.id + skipped, self.first + skipped
         part.count, part.received_at, part.size = count, self.received_at, self.size
         return part
 
     def write(self, reply: Result | storage_pb2.Failure) -> None:
-        """Answer a write."""
+        """Answer a write, or any request with a failure."""
         if isinstance(reply, storage_pb2.WriteReply):
             self._reply(storage_pb2.Reply.WRITE_FIELD_NUMBER, reply)
         elif isinstance(reply, storage_pb2.TransactReply):

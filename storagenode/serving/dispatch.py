@@ -1,4 +1,8 @@
-"""Dispatches a router's requests to their replicas, at once or through the stream's backlog."""
+"""Passes each request of a router to the replica that it names: at once, or through the stream's backlog.
+
+This is the entry point of all reads and writes on a storage node. Writes are not proposed to Raft one by one: a replica
+gathers the entries of all writes in a message, and `propose_gathered` then appends and sends them together.
+"""
 
 from __future__ import annotations
 
@@ -14,19 +18,25 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder, RouterConnection
-from trizone.storagenode.serving.backlog import Waiting
+from trizone.storagenode.serving.backlog import QueuedRequest
 from trizone.storagenode.serving.load import ServingLoad
-from trizone.storagenode.serving.parts import responder_of_next
+from trizone.storagenode.serving.parts import responder_for_part
 from trizone.storagenode.serving.reads import ReadHandler
-from trizone.storagenode.serving.refusals import DEADLINE, found_damaged, mismatch, refuse_again, refuse_damaged
+from trizone.storagenode.serving.refusals import (
+    DEADLINE,
+    handle_damage,
+    plan_mismatch,
+    refuse_after_split,
+    refuse_damaged,
+)
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.errors import DAMAGE
 
 REQUEST_BYTES = 1 << 10
 """The memory that a waiting request takes besides its share of the message."""
-HELD_MAX, HELD_BYTES_MAX = 4_000, 8 << 10
-"""How many requests wait for a partition's seal, and the size of each. Routers send the others again."""
+SPLIT_HELD_MAX, SPLIT_HELD_BYTES_MAX = 4_000, 8 << 10
+"""How many requests, and of what size, are held while a split seals their partition. Others are refused at once."""
 
 _READ_STREAM = BY_TYPE[storage_pb2.ReadStream]
 _WRONG_CLUSTER = common_pb2.Refusal(reason=common_pb2.Refusal.WRONG_CLUSTER)
@@ -40,15 +50,15 @@ class Dispatcher:
     def __init__(
         self,
         find: Callable[[int], HostedReplica | None],
-        expects: Callable[[int], bool],
+        is_opening: Callable[[int], bool],
         reads: ReadHandler,
         writes: WriteHandler,
         space: DiskSpace,
         clock: Clock,
         load: ServingLoad,
     ) -> None:
-        """`find(partition)` returns this node's replica, and `expects` whether one is about to open."""
-        self._expects = expects
+        """`find(partition)` returns this node's replica, and `is_opening(partition)` whether it will soon have one."""
+        self._is_opening = is_opening
         self._find = find
         self._reads = reads
         self._writes = writes
@@ -57,23 +67,29 @@ class Dispatcher:
         self._load = load
 
     def dispatch(self, batch: storage_pb2.RequestBatch, size: int, connection: RouterConnection) -> None:
-        """Answer, start or queue the requests of a message of `size` bytes. Each partition proposes together."""
+        """Answer, start or queue the requests of one message, which had `size` bytes.
+
+        A request is queued if it is background work, if the router is slow to read replies, if this message has used up
+        its turn on the event loop, if it would overtake a queued request of its kind and partition, or if it is a write
+        whose replica has too much in flight. Requests that resolve a transaction (`kind.settles`) release locks, so
+        they never wait for room, expire or get cancelled.
+        """
         find, now, queues, has_room = self._find, self._clock.boottime, connection.backlog.queues, self._writes.has_room
-        end = connection.received_at + self._load.turn_seconds
+        turn_ends_at = connection.received_at + self._load.turn_seconds
         gathered: dict[HostedReplica, None] = {}
-        requests, calls, waits = _requests(batch), 0, 0
+        requests, calls, long_polls = _requests(batch), 0, 0
         for request in requests:
             responder = Responder(connection, request)
             calls += responder.count or 1
             hosted, kind = find(request.partition), kind_of(request)
             if kind is _READ_STREAM and request.read_stream.wait_ms:
-                waits += 1
+                long_polls += 1
             if hosted is None:
                 self._refuse_missing(responder)
             elif (
                 kind.is_bulk(getattr(request, kind.field))
                 or connection.is_congested
-                or now() > end
+                or now() > turn_ends_at
                 or (queues and (request.partition, kind.field, False) in queues)
                 or not (kind.reads or kind.settles or has_room(hosted))
             ):
@@ -82,33 +98,34 @@ class Dispatcher:
                 gathered[hosted] = None
         for hosted in gathered:
             hosted.propose_gathered()
-        connection.owed += calls
-        self._load.requests += calls - waits
+        connection.unanswered_calls += calls
+        self._load.requests += calls - long_polls  # idle stream consumers are no load
         if batch.cancelled:
             connection.backlog.cancel(batch.cancelled)
 
     def _defer(self, responder: Responder, size: int = 0) -> None:
-        """Queue a request of `size` bytes, or the calls of it that are left."""
+        """Queue a request of `size` bytes in the backlog, or those of its calls that are still unanswered."""
         request = responder.request
         kind = kind_of(request)
-        seconds = inf if kind.settles else request.deadline_ms / 1000 or REQUEST_TIME_MAX  # older groups have none
-        step, give_up = partial(self._resume, responder), partial(responder.refuse, DEADLINE)
+        seconds = inf if kind.settles else request.deadline_ms / 1000 or REQUEST_TIME_MAX  # older groups send 0
+        step, expire = partial(self._resume, responder), partial(responder.refuse, DEADLINE)
         responder.size = size or responder.size or request.ByteSize()
-        until, size = responder.received_at + seconds, responder.size + REQUEST_BYTES
-        stands_alone = not request.count and not kind.settles  # a group has the id of its first call
+        deadline, size = responder.received_at + seconds, responder.size + REQUEST_BYTES
+        may_be_cancelled = not request.count and not kind.settles  # a group has the id of its first call
         is_bulk = kind.is_bulk(getattr(request, kind.field))
-        waiting = Waiting(request.id, step, give_up, until, size, stands_alone, is_bulk)
+        queued = QueuedRequest(request.id, step, expire, deadline, size, may_be_cancelled, is_bulk)
         if kind.reads:
-            waiting.rank = request.request_id
+            queued.rank = request.request_id
         elif not kind.settles:
-            waiting.may_run = partial(self._may_write, request.partition)
-        responder.connection.backlog.add((request.partition, kind.field, is_bulk), waiting)
+            queued.may_run = partial(self._may_write, request.partition)
+        responder.connection.backlog.add((request.partition, kind.field, is_bulk), queued)
 
     def _may_write(self, partition: int) -> bool:
         hosted = self._find(partition)
         return hosted is None or self._writes.has_room(hosted)
 
     def _resume(self, responder: Responder) -> bool:
+        """Handle a queued request. It always leaves the backlog; any unfinished part is queued anew."""
         if (hosted := self._find(responder.request.partition)) is None:
             self._refuse_missing(responder)
         elif self.handle(hosted, responder):
@@ -116,41 +133,42 @@ class Dispatcher:
         return True
 
     def _refuse_missing(self, responder: Responder) -> None:
-        responder.refuse(_NOT_READY if self._expects(responder.request.partition) else _NO_SUCH_PARTITION)
+        responder.refuse(_NOT_READY if self._is_opening(responder.request.partition) else _NO_SUCH_PARTITION)
 
     def handle(self, hosted: HostedReplica, responder: Responder) -> bool:
-        """Answer a request or queue its proposal. Returns True if `propose_gathered` must be called."""
+        """Refuse, answer or start one request. Returns True if it added an entry, so `propose_gathered` must follow."""
         request = responder.request
         kind = kind_of(request)
         if kind.reads:
-            hosted.applying.flush()
-        if hosted.held is not None:
-            if len(hosted.held) < HELD_MAX and request.ByteSize() <= HELD_BYTES_MAX:
-                hosted.held.append(partial(refuse_again, hosted, request, responder))
+            hosted.applying.flush()  # committed entries are applied lazily, and a read must see them
+        if hosted.held is not None:  # a split is sealing the partition; afterwards the refusal can name its children
+            if len(hosted.held) < SPLIT_HELD_MAX and request.ByteSize() <= SPLIT_HELD_BYTES_MAX:
+                hosted.held.append(partial(refuse_after_split, hosted, request, responder))
             else:
-                refuse_again(hosted, request, responder)
+                refuse_after_split(hosted, request, responder)
         elif self._space.short and hosted.out_of_space and hosted.replica.leader not in (0, hosted.replica.replica):
-            responder.refuse(hosted.not_serving())  # this follower falls behind without bound
-        elif refusal := mismatch(hosted, request):
+            responder.refuse(hosted.not_serving())  # a follower with a full disk would serve ever older data
+        elif refusal := plan_mismatch(hosted, request):
             responder.refuse(refusal)
         elif not hosted.health.serves:
-            refuse_damaged(hosted, responder_of_next(1, responder, self._defer))
+            refuse_damaged(hosted, responder_for_part(1, responder, self._defer))
         else:
             try:
                 if not kind.reads:
                     return self._writes.write(hosted, responder, self._defer)
                 self._reads.read(hosted, kind.field, request, responder)
             except DAMAGE as error:
-                found_damaged(hosted, error, responder_of_next(1, responder, self._defer))
+                handle_damage(hosted, error, responder_for_part(1, responder, self._defer))
         return False
 
 
 def refuse_foreign_router(batch: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
     """Refuse the requests of a router from another cluster."""
     for request in _requests(batch):
-        connection.owed += request.count or 1
+        connection.unanswered_calls += request.count or 1
         Responder(connection, request).refuse(_WRONG_CLUSTER)
 
 
 def _requests(batch: storage_pb2.RequestBatch) -> Sequence[storage_pb2.Request]:
+    """Return the message's requests, including those that an older router has packed into its `groups` field."""
     return list(chain(batch.requests, *map(requests_of, batch.groups))) if batch.groups else batch.requests[:]

@@ -1,4 +1,8 @@
-"""How much a node's clients ask of it, and what is left for background work."""
+"""Measures a node's request load, and shares its time and memory between streams and background work.
+
+All backlogs of a node use one `ServingLoad`. It limits the memory of their queued requests, divides a turn on the event
+loop between them, and slows background work, such as exports, while clients keep the node busy.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +23,9 @@ BUSY_SHARE: Final = 0.25
 BACKGROUND_SHARE: Final = 0.1
 """The share of a busy node's time that background work gets."""
 BACKGROUND_PAUSE_SECONDS_MAX: Final = 0.25
-"""A step that was merely interrupted by another process must not hold up the next for long."""
+"""Limits the pause after a step that only seemed long, because the operating system interrupted it."""
 WAITING_BYTES_MAX: Final = 32 << 20
-"""Beyond this, the node reads on only from streams that have little waiting."""
+"""The memory of all queued requests. Beyond it, the node reads only from streams that have little queued."""
 
 
 class ServingLoad:
@@ -29,25 +33,28 @@ class ServingLoad:
 
     def __init__(self, clock: Clock) -> None:
         self.requests = 0
+        """Calls received since the start."""
         self.waiting = 0
+        """Requests in the backlogs now."""
         self.waiting_bytes = 0
         self.dropped = 0
         """Requests that were given up unfinished, because nobody waited for them any more."""
         self.client_seconds = 0.0
+        """The time spent on clients' requests since the start."""
         self.has_many_requests = LoadDetector(clock, lambda: self.requests, BUSY_REQUESTS)
         self._has_heavy_requests = LoadDetector(clock, lambda: self.client_seconds, BUSY_SHARE)
         self.turn_seconds = TURN_SECONDS
-        """One stream's part of a turn."""
+        """How long one stream may occupy the event loop: its share of `TURN_SECONDS`."""
         self._backlogs = 0
         self._background_at = 0.0
 
-    def share_turn(self, backlogs: int) -> None:
-        """So many more streams have requests waiting, or fewer."""
-        self._backlogs += backlogs
+    def count_backlogs(self, change: int) -> None:
+        """Note that one more (+1) or one less (-1) stream has queued requests, and divide the turn anew."""
+        self._backlogs += change
         self.turn_seconds = TURN_SECONDS / max(1, self._backlogs)
 
     def is_busy(self) -> bool:
-        """Whether background work should yield to clients."""
+        """Return whether background work should yield to clients."""
         return self.has_many_requests() or self._has_heavy_requests()
 
     @property
@@ -56,25 +63,25 @@ class ServingLoad:
         return self.waiting_bytes >= WAITING_BYTES_MAX
 
     def has_room_for(self, size: int) -> bool:
-        """Whether a long read may keep its first slice while it waits. Half of the room is left to requests."""
+        """Return whether a long read may keep its first slice of rows while it waits. They get half of the memory."""
         return self.waiting_bytes + size <= WAITING_BYTES_MAX // 2
 
     def add(self, size: int) -> None:
-        """A request that holds `size` bytes begins to wait."""
+        """Count a request of `size` bytes that enters a backlog."""
         self.waiting += 1
         self.waiting_bytes += size
 
     def remove(self, size: int) -> None:
-        """It no longer waits."""
+        """Count a request of `size` bytes that leaves a backlog."""
         self.waiting -= 1
         self.waiting_bytes -= size
 
     def background_may_run(self, now: float) -> bool:
-        """Whether background work may take its next step."""
+        """Return whether background work may take its next step."""
         return now >= self._background_at or not self.is_busy()
 
-    def worked(self, began: float, ended: float, *, is_background: bool) -> None:
-        """Count one step of work."""
+    def record_work(self, began: float, ended: float, *, is_background: bool) -> None:
+        """Count one step of work. A background step postpones the next one, to keep within `BACKGROUND_SHARE`."""
         if is_background:
             self._background_at = began + min((ended - began) / BACKGROUND_SHARE, BACKGROUND_PAUSE_SECONDS_MAX)
         else:

@@ -1,9 +1,19 @@
-"""Answers a group or a batch in parts, when its calls do not all share one decision."""
+"""Answers a write request in several parts, when one log entry cannot hold all of its writes.
+
+A request may hold many *calls*: writes that each have their own operation id and outcome. A partition decides as many
+consecutive calls as can share one log entry. It stops early at a retry, a throttled write or a failing prepare, and the
+remaining calls are queued for a later decision. How the parts are answered depends on the request:
+
+- A *group* (`Request.count` is not 0) joins the writes of different clients. Each part gets a reply of its own.
+- A *batch* (`Writes` with operation ids, outside a group) is one client's. It gets one reply, after its last part.
+- Any other request has one call, and so one part.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, TypeAlias
+from dataclasses import dataclass, field
+from typing import TypeAlias
 
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.replicas.pending_answers import WriteResult
@@ -11,61 +21,75 @@ from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.writes.results import result_at
 
 Defer: TypeAlias = Callable[[Responder], None]
-"""Queues the calls that a responder still has to answer."""
-_REFUSED: Final = -1
-"""Among a batch's results by index: it has been answered with a refusal."""
+"""Queues the calls of a responder in the backlog, from which they come back for their own decision."""
 
 
-def responder_of_next(calls: int, responder: Responder, defer: Defer) -> Responder:
-    """The responder of the next `calls`. It defers the others."""
-    if calls == responder.count > 1:
-        return responder
+def responder_for_part(calls: int, responder: Responder, defer: Defer) -> Responder:
+    """Return the responder for the first `calls` of `responder`'s calls, and arrange for the rest to be queued."""
     if responder.count:
-        if calls < responder.count:
-            defer(responder.for_calls(calls, responder.count - calls))
-        return responder.for_calls(0, calls if calls > 1 else 0)
-    if not isinstance(responder, _BatchResponder):
-        return _BatchResponder(responder, 0, {}, defer) if responder.request.writes.operation_ids else responder
-    responder.defer_from(responder.first + calls)
+        return responder if calls == responder.count > 1 else _first_of_group(calls, responder, defer)
+    if isinstance(responder, _BatchPart):
+        responder.defer_from(responder.first + calls)
+    elif responder.request.writes.operation_ids:
+        return _BatchPart(responder, 0, _BatchOutcome(), defer)  # it queues the rest once it has its own result
     return responder
 
 
-class _BatchResponder(Responder):
-    """Answers one part of a batch. The last part sends all `results`, unless one has been refused.
+def _first_of_group(calls: int, group: Responder, defer: Defer) -> Responder:
+    if calls < group.count:
+        defer(group.for_calls(calls, group.count - calls))
+    return group.for_calls(0, calls if calls > 1 else 0)  # a lone call gets the reply of an ungrouped request
 
-    The other parts wait for the first. Below the feature level MULTI_WRITES the first write's operation id stood for
-    the whole batch, so the answer to its retry may hold all results.
+
+@dataclass(slots=True)
+class _BatchOutcome:
+    """What the parts of one batch have received so far."""
+
+    results: dict[int, WriteResult] = field(default_factory=dict)
+    """By the write's index in the batch."""
+    is_refused: bool = False
+
+
+class _BatchPart(Responder):
+    """Collects the results of a batch's writes from index `first` on. The part that completes them sends the reply.
+
+    If any part is refused, that refusal is the batch's only reply, and the router sends the whole batch again. The
+    writes that were applied are then recognised by their operation ids.
     """
 
-    __slots__ = ("_defer", "_results")
+    __slots__ = ("_defer", "_outcome")
 
-    def __init__(self, batch: Responder, first: int, results: dict[int, WriteResult | None], defer: Defer) -> None:
+    def __init__(self, batch: Responder, first: int, outcome: _BatchOutcome, defer: Defer) -> None:
         super().__init__(batch.connection, batch.request)
         self.received_at, self.size, self.first = batch.received_at, batch.size, first
-        self._results = results
+        self._outcome = outcome
         self._defer = defer
 
     def defer_from(self, first: int) -> None:
-        """Queue the writes from this index on, if there are any."""
+        """Queue the batch's writes from this index on as a new part, if there are any."""
         if first < len(self.request.writes.keys):
-            self._defer(_BatchResponder(self, first, self._results, self._defer))
+            self._defer(_BatchPart(self, first, self._outcome, self._defer))
 
     def write(self, reply: WriteResult) -> None:
-        results, count, part = self._results, len(self.request.writes.keys), [reply]
+        """Record this part's results: a `TransactReply` has several, and any other reply is that of one write."""
+        outcome, total, results = self._outcome, len(self.request.writes.keys), [reply]
         if isinstance(reply, storage_pb2.TransactReply):
-            if (answered := len(reply.results or reply.old_sizes)) >= count:
+            if (count := len(reply.results or reply.old_sizes)) >= total:  # this part is the whole batch
                 super().write(reply)
                 return
-            part = [result_at(reply, index) for index in range(answered)]
-        results.update(enumerate(part, self.first))
-        if not self.first:
-            self.defer_from(len(part))
-        if len(results) == count and _REFUSED not in results:
-            ordered = [results[index] for index in range(count)]
+            results = [result_at(reply, index) for index in range(count)]
+        outcome.results.update(enumerate(results, self.first))
+        if self.first == 0:
+            # Only now is it known that writes are left. Below the feature level MULTI_WRITES, the first write's
+            # operation id stood for the whole batch, so the reply to a retry of that write may hold all results.
+            self.defer_from(len(results))
+        if len(outcome.results) == total and not outcome.is_refused:
+            ordered = [outcome.results[index] for index in range(total)]
             fields = [{"failure" if isinstance(each, storage_pb2.Failure) else "write": each} for each in ordered]
             super().write(storage_pb2.TransactReply(results=fields))
 
     def refuse(self, refusal: common_pb2.Refusal) -> None:
-        if _REFUSED not in self._results:
-            self._results[_REFUSED] = None
+        """Refuse the whole batch, unless another part has already done so."""
+        if not self._outcome.is_refused:
+            self._outcome.is_refused = True
             super().refuse(refusal)

@@ -1,4 +1,7 @@
-"""Paces long reads, so that a scan leaves most of a core to concurrent requests."""
+"""Limits how fast long reads advance on a busy node, so that a scan leaves most of a core to other requests.
+
+A long read, such as a Scan, reads its rows in slices. The backlog asks `ReadPace.allows` before each slice.
+"""
 
 from __future__ import annotations
 
@@ -7,21 +10,24 @@ from typing import Final
 SLICE_SECONDS: Final = 0.0008
 """Minimum interval between the slices of one read on a busy node. With 64 rows of 1 KB, that is 80 MB/s."""
 REST_SECONDS_MIN: Final = 0.001
-"""The resolution of the event loop's timers."""
+"""A shorter wait is skipped, because the event loop's timers cannot resolve it."""
 
 
 class ReadPace:
     """The pacing state of a stream's long reads. Times are in seconds."""
 
     def __init__(self, now: float) -> None:
-        self._due = now
+        self._next_slice_at = now
 
     def allows(self, now: float, reads: int, *, is_busy: bool) -> bool:
-        """Whether one of so many reads may take a slice now. If so, the slice is counted."""
+        """Return whether a slice may be read now, and if so count it.
+
+        `reads` is the number of the stream's long reads. Each gets the same rate, so more of them shorten the interval.
+        """
         if not is_busy:
-            self._due = now
-        elif self._due - now >= REST_SECONDS_MIN:
+            self._next_slice_at = now
+        elif self._next_slice_at - now >= REST_SECONDS_MIN:
             return False
         else:
-            self._due = max(self._due + SLICE_SECONDS / reads, now)
+            self._next_slice_at = max(self._next_slice_at + SLICE_SECONDS / reads, now)
         return True

@@ -1,4 +1,8 @@
-"""Serves reads from a replica's applied state."""
+"""The read path of a storage node: gets, queries and scans, vector searches, stream reads and statistics.
+
+Reads see a replica's applied state. Any full replica serves an eventually consistent read; all others need the leader's
+lease (`hosted.may_read()`). A long read takes one slice of rows at once, and continues in the stream's backlog.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +19,9 @@ from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
-from trizone.storagenode.serving.backlog import Waiting
+from trizone.storagenode.serving.backlog import QueuedRequest
 from trizone.storagenode.serving.load import ServingLoad
-from trizone.storagenode.serving.refusals import DEADLINE, found_damaged, refuse_again
+from trizone.storagenode.serving.refusals import DEADLINE, handle_damage, refuse_after_split
 from trizone.storagenode.serving.stream_waits import StreamWaits, finds_nothing
 from trizone.storagenode.serving.vector_searches import SearchRun, VectorSearches
 from trizone.storagenode.serving.verified_scans import VerifiedScans
@@ -30,7 +34,7 @@ REGION_KINDS = frozenset({"read_changes", "read_region", "drop_tombstones", "dig
 
 
 class ReadHandler:
-    """The read path of all replicas of a node. A read that needs more than one slice goes on in the backlog."""
+    """Serves the reads of all replicas of a node. `Responder.write` also sends failures, such as throttling."""
 
     def __init__(
         self,
@@ -50,7 +54,7 @@ class ReadHandler:
         self._scans = VerifiedScans()
 
     def read(self, hosted: HostedReplica, kind: str, request: storage_pb2.Request, responder: Responder) -> None:
-        """Answer or start a request whose kind `reads`. Raises CorruptItem, StoreBroken."""
+        """Answer or start a read. `kind` names its field of `Request.operation`. Raises CorruptItem and StoreBroken."""
         if kind == "get":
             get = request.get
             if get.consistent and not hosted.may_read():
@@ -75,6 +79,11 @@ class ReadHandler:
             self._statistics(hosted, request.statistics, responder)
 
     def _statistics(self, hosted: HostedReplica, request: storage_pb2.Statistics, responder: Responder) -> None:
+        """Answer a `Statistics` request, which carries several internal questions.
+
+        These are: the archiver's reads; item counts, from any replica or `current` ones from the leader; the checkpoint
+        of a `reader` of changes; and a wait until a global index has caught up.
+        """
         if request.HasField("archive"):
             self._archive.handle(hosted, request.archive, responder)
         elif not (request.reader or request.current or request.HasField("index_wait")):
@@ -94,7 +103,7 @@ class ReadHandler:
             responder.refuse(hosted.not_serving())
             return
         reply = hosted.partition.transact_get(transact_get)
-        if not transact_get.versions_only:  # the first round has paid for the second
+        if not transact_get.versions_only:  # the second round only rechecks versions, and is free
             pairs = zip(transact_get.gets, reply.reads, strict=True)
             costs = [(get.key, transactional_read_units(read.item.size)) for get, read in pairs]
             if (throttled := hosted.meter.reads.admit_all(costs)) is not None:
@@ -103,15 +112,17 @@ class ReadHandler:
         responder.transact_get(reply)
 
     def _query(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
+        """Read one page of a Query or Scan, slice by slice."""
         query, page, meter = request.query, PartitionPage(), hosted.meter
         if meter.throttles and (throttled := meter.admit_page(query)) is not None:
             responder.write(throttled)
             return
 
         def query_slice() -> bool:
-            if _refuses_page(hosted, request, responder):
+            if _refuse_if_unable(hosted, request, responder):
                 return True
-            if query.scan and (instead := self._scans.reply_instead(hosted, query)) is not None:
+            # Only an export's reads have a `scan` id.
+            if query.scan and (instead := self._scans.verification_reply(hosted, query)) is not None:
                 responder.query(instead, b"")
                 return True
             if not hosted.partition.query_slice(query, page):
@@ -125,24 +136,25 @@ class ReadHandler:
         if not query_slice():
             is_scan = query.start[: HASH_SIZE // 2] != query.end[: HASH_SIZE // 2]  # a Query may end at the next hash
             size = sum(map(len, page.items)) + len(page.last_body)
-            if not self._load.has_room_for(size):
+            if not self._load.has_room_for(size):  # it starts over when its turn comes
                 page, size = PartitionPage(), 0
-            self._go_on(hosted, request, responder, query_slice, size, (is_scan, query.unmetered))
+            self._continue_in_backlog(hosted, request, responder, query_slice, size, (is_scan, query.unmetered))
 
     def _search(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
-        """Even its first step waits in the backlog, so that a stream has few searches under way."""
+        """Queue a vector search. Even its first step waits in the backlog, which limits how many run at once."""
         if not request.query.HasField("search"):
             responder.write(failure_of(validation("A vector index can only be searched")))
             return
         run = SearchRun(self._searches, hosted, responder)
 
         def step() -> bool:
-            return _refuses_page(hosted, request, responder) or run.step()
+            return _refuse_if_unable(hosted, request, responder) or run.step()
 
-        run.waiting = self._go_on(hosted, request, responder, step, 0, "search")
+        run.waiting = self._continue_in_backlog(hosted, request, responder, step, 0, "search")
         run.waiting.may_run = run.may_run
 
     def _read_stream(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
+        """Read records of a DynamoDB stream. A long poll that finds nothing is held until the log grows."""
         wanted = request.read_stream
         reply: storage_pb2.StreamReply | None = None
 
@@ -169,9 +181,9 @@ class ReadHandler:
             size = reply.ByteSize()
             if not self._load.has_room_for(size):
                 reply, size = None, 0
-            self._go_on(hosted, request, responder, read_slice, size, "stream")
+            self._continue_in_backlog(hosted, request, responder, read_slice, size, "stream")
 
-    def _go_on(
+    def _continue_in_backlog(
         self,
         hosted: HostedReplica,
         request: storage_pb2.Request,
@@ -179,8 +191,12 @@ class ReadHandler:
         work: Callable[[], bool],
         size: int,
         kind: Hashable,
-    ) -> Waiting:
-        """Run `work`, which holds `size` bytes, until it has answered. Reads of one table and `kind` share a queue."""
+    ) -> QueuedRequest:
+        """Queue a long read: the backlog calls `work` until it returns True, which means that it has answered.
+
+        The read holds `size` bytes meanwhile. Reads of one table and `kind` share a queue. The read is refused if the
+        replica is dropped or damaged, or if a snapshot replaces its state between two steps.
+        """
         state = hosted.partition
 
         def step() -> bool:
@@ -190,25 +206,25 @@ class ReadHandler:
             try:
                 return work()
             except DAMAGE as error:
-                found_damaged(hosted, error, responder)
+                handle_damage(hosted, error, responder)
                 return True
 
-        until, give_up = responder.received_at + request.deadline_ms / 1000, partial(responder.refuse, DEADLINE)
+        deadline, expire = responder.received_at + request.deadline_ms / 1000, partial(responder.refuse, DEADLINE)
         size += request.ByteSize()
-        waiting = Waiting(
-            request.id, step, give_up, until, size, may_be_cancelled=True, is_background=request.query.unmetered
+        waiting = QueuedRequest(
+            request.id, step, expire, deadline, size, may_be_cancelled=True, is_background=request.query.unmetered
         )
         waiting.rank = request.request_id
         responder.connection.backlog.add((request.table, kind), waiting, is_long=True)
         return waiting
 
 
-def _refuses_page(hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
-    """Refuse a query or search that the replica can no longer answer."""
+def _refuse_if_unable(hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
+    """Refuse a query or search if the replica lacks the lease that it needs, or has split. Returns whether it did."""
     if (request.query.consistent or request.query.from_leader) and not hosted.may_read():
         responder.refuse(hosted.not_serving())
     elif hosted.partition.split is not None:
-        refuse_again(hosted, request, responder)
+        refuse_after_split(hosted, request, responder)
     else:
         return False
     return True

@@ -1,4 +1,8 @@
-"""Refusals that apply to every kind of request."""
+"""The checks and refusals that all kinds of request share.
+
+A *refusal* tells the router that it asked the wrong replica or used an outdated catalog. The router corrects itself and
+retries, so no client sees it. A *failure* is an error for the client.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +19,8 @@ Refusal = common_pb2.Refusal
 DEADLINE = Refusal(reason=Refusal.DEADLINE)
 
 
-def mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common_pb2.Refusal | None:
-    """The refusal of a request that was planned for another table, range, epoch or schema."""
+def plan_mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common_pb2.Refusal | None:
+    """Return a refusal if the router planned the request for another table, key range, Raft epoch or schema."""
     if request.table != hosted.table_id:
         return Refusal(reason=Refusal.NO_SUCH_PARTITION, detail="the partition is another table's")
     if refusal := range_refusal(request, hosted.keys, hosted.partition.split):
@@ -33,22 +37,25 @@ def mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common_pb2.
     return None
 
 
-def refuse_again(hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
-    """Refuse a request that a seal has overtaken."""
-    responder.refuse(mismatch(hosted, request) or hosted.not_serving())
+def refuse_after_split(hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
+    """Refuse a request during which its partition began to split. If the split is done, the refusal says so."""
+    responder.refuse(plan_mismatch(hosted, request) or hosted.not_serving())
 
 
-def found_damaged(hosted: HostedReplica, error: Exception, responder: Responder) -> None:
-    """Handle a damaged row or store. Damaged data is never returned."""
+def handle_damage(hosted: HostedReplica, error: Exception, responder: Responder) -> None:
+    """Start the repair of a replica in which a request has met damaged data, and refuse that request."""
     hosted.found_damage(error)
     refuse_damaged(hosted, responder)
 
 
 def refuse_damaged(hosted: HostedReplica, responder: Responder) -> None:
-    """Refuse so that a retry reaches an intact replica. Fail if repair is impossible and no other replica leads."""
+    """Refuse a request to a damaged replica, so that the retry reaches an intact one.
+
+    If no intact copy was found (STRANDED) and no other replica leads, a retry is useless, and the client gets an error.
+    """
     if hosted.health.state is HealthState.STRANDED and hosted.replica.leader in (0, hosted.replica.replica):
         failed = failure_of(corrupt())
-        failed.damaged = True
+        failed.damaged = True  # for routers that know no reasons
         responder.write(failed)
     else:  # a router takes NOT_READY to mean that this replica leads
         responder.refuse(hosted.refusal(Refusal.NOT_READY if hosted.replica.role == "leader" else Refusal.NOT_LEADER))

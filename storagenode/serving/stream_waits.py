@@ -1,4 +1,8 @@
-"""Holds reads of a stream until the log of its partition grows, so that idle consumers need not poll."""
+"""Long polling for DynamoDB streams: holds a read that found no records, so that idle consumers need not poll.
+
+A held read is answered when the partition has a new record for it, or else when its wait ends. The reply only says
+where the shard stands; the consumer then reads the records with an ordinary request.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +15,15 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
-from trizone.storagenode.serving.refusals import found_damaged
+from trizone.storagenode.serving.refusals import handle_damage
 from trizone.storagenode.state.changes import streams
 from trizone.storagenode.storage.errors import DAMAGE
 
 WAIT_SECONDS_MAX: Final = 10.0
 WAITS_MAX: Final = 10_000
 CROWDED_WAIT_SECONDS: Final = 0.25
-"""The longest wait beyond `WAITS_MAX`. Answered at once, the consumers would spin."""
-SWEEP_SECONDS: Final = 0.5
+"""The longest wait while `WAITS_MAX` reads are held. Without any wait, the other consumers would spin."""
+SWEEP_INTERVAL_S: Final = 0.5
 """How often the waits are checked for lost leases and closed connections, which no event reports."""
 
 
@@ -30,13 +34,13 @@ class _HeldRead:
 
 
 def finds_nothing(request: storage_pb2.ReadStream, reply: storage_pb2.StreamReply) -> bool:
-    """Whether the shard is open, and has neither records nor a gap at the wanted position."""
+    """Return whether the shard is open, and has neither records nor a gap at the wanted position."""
     is_open = reply.known and not (reply.no_shard or reply.end)
     return is_open and reply.next_position > reply.applied and not 0 < request.position <= reply.trimmed
 
 
 class StreamWaits:
-    """The waiting reads of a node."""
+    """The held stream reads of a node."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -47,20 +51,22 @@ class StreamWaits:
         return len(self._waits)
 
     def add(self, hosted: HostedReplica, responder: Responder) -> None:
-        """Hold a read that `finds_nothing`. Its answer leaves well before the router's deadline."""
+        """Hold a read that `finds_nothing`, for at most half of the time that the router gives it."""
         request, loop = responder.request, asyncio.get_running_loop()
         longest = WAIT_SECONDS_MAX if len(self._waits) < WAITS_MAX else CROWDED_WAIT_SECONDS
         seconds = min(longest, request.read_stream.wait_ms / 1000, request.deadline_ms / 2000 or longest)
-        timer = loop.call_later(seconds, partial(self._look, responder, is_over=True))
+        timer = loop.call_later(seconds, partial(self._answer_or_wait, responder, has_timed_out=True))
         self._waits[responder] = _HeldRead(hosted, timer)
         self._watch(hosted, responder)
         if self._sweeper is None:
-            self._sweeper = loop.call_later(SWEEP_SECONDS, self._sweep)
+            self._sweeper = loop.call_later(SWEEP_INTERVAL_S, self._sweep)
 
     def _watch(self, hosted: HostedReplica, responder: Responder) -> None:
-        hosted.watchers[responder] = partial(asyncio.get_running_loop().call_soon, self._look, responder)
+        """Check the read again when the replica's applied state or role next changes."""
+        hosted.watchers[responder] = partial(asyncio.get_running_loop().call_soon, self._answer_or_wait, responder)
 
-    def _look(self, responder: Responder, *, is_over: bool = False) -> None:
+    def _answer_or_wait(self, responder: Responder, *, has_timed_out: bool = False) -> None:
+        """Answer a held read, refuse it if this replica no longer leads, or keep it if there is nothing new."""
         if (wait := self._waits.get(responder)) is None:
             return
         hosted, request = wait.hosted, responder.request
@@ -73,9 +79,9 @@ class StreamWaits:
             try:
                 reply = streams.begin(hosted.store, request.read_stream, schema, hosted.partition.readers.streams)
             except DAMAGE as error:
-                found_damaged(hosted, error, responder)
+                handle_damage(hosted, error, responder)
             else:
-                if not is_over and finds_nothing(request.read_stream, reply):
+                if not has_timed_out and finds_nothing(request.read_stream, reply):
                     self._watch(hosted, responder)
                     return
                 responder.stream(reply)
@@ -85,5 +91,5 @@ class StreamWaits:
     def _sweep(self) -> None:
         for responder, wait in list(self._waits.items()):
             if responder.connection.is_closed or not wait.hosted.holds_lease():
-                self._look(responder)
-        self._sweeper = asyncio.get_running_loop().call_later(SWEEP_SECONDS, self._sweep) if self._waits else None
+                self._answer_or_wait(responder)
+        self._sweeper = asyncio.get_running_loop().call_later(SWEEP_INTERVAL_S, self._sweep) if self._waits else None

@@ -1,6 +1,9 @@
-"""Runs vector searches as long reads of the backlog, and their arithmetic in threads.
+"""Runs vector searches on a storage node without blocking its event loop.
 
-numpy is imported, in such a thread, for the first search.
+A search is a long read in the backlog. It alternates between two things: a step on the event loop, which collects the
+next *round* of vectors from the replica's cache of *blocks* (`storagenode/vectors/`), and scoring that round in
+threads. `VectorSearches` holds what all searches share, and `SearchRun` is one search. numpy is slow to import, so a
+thread imports it when the first search arrives.
 """
 
 from __future__ import annotations
@@ -21,24 +24,24 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import internal, overloaded
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
-from trizone.storagenode.serving.backlog import Waiting
+from trizone.storagenode.serving.backlog import QueuedRequest
 from trizone.storagenode.state.partition import PartitionMachine
 
 if TYPE_CHECKING:
     from trizone.storagenode.vectors.cache import ReplicaBlocks, VectorCache
     from trizone.storagenode.vectors.search import SearchRound, VectorSearch
 
-SWEEP_SECONDS: Final = 1.0
-"""How long blocks outlast a replica that was dropped, sealed, locked or replaced."""
+SWEEP_INTERVAL_S: Final = 1.0
+"""How often the cache frees the blocks of replicas that were dropped, split, locked or replaced."""
 WAIT_SHARE_MIN, WAIT_SHARE_MAX = 0.25, 0.5
-"""The share of its time after which a search no longer begins."""
-BEGUN_MAX: Final = 256
+"""A search is not started once it has waited for a share of its deadline between these bounds."""
+ADMITTED_IDS_MAX: Final = 256
 
 _Result = TypeVar("_Result")
 
 
 class VectorSearches:
-    """What the searches of a node share. `threads()` says how many of the executor's a search may use now."""
+    """The cache and the threads of a node's searches. `threads()` says how many threads a search may use now."""
 
     def __init__(
         self, clock: Clock, tasks: Tasks, executor: BlockingExecutor, threads: Callable[[], int], cache_bytes: int
@@ -51,32 +54,33 @@ class VectorSearches:
         self._cache_bytes = cache_bytes
         self._turn = asyncio.Lock()
         self._blocks: dict[PartitionMachine, tuple[HostedReplica, ReplicaBlocks]] = {}
-        self._begun: deque[str] = deque(maxlen=BEGUN_MAX)
+        self._admitted_ids: deque[str] = deque(maxlen=ADMITTED_IDS_MAX)
 
     def admits(self, responder: Responder) -> bool:
-        """Refuses late searches. Under steady overload each would begin just before its deadline, and none finish.
+        """Return whether a search may start, or has already waited too long.
 
-        A search needs all of its partitions. So one that has begun here goes on, and the longest wait follows from the
-        request's id, which makes all nodes prefer the same searches.
+        Without this, under steady overload each search would start just before its deadline, and none would finish.
+        A client's search needs all of its partitions. So once one of them is admitted here, the others are too, and the
+        longest wait is derived from the client's request id, which makes all nodes prefer the same searches.
         """
         request = responder.request
-        if request.request_id and request.request_id in self._begun:
+        if request.request_id and request.request_id in self._admitted_ids:
             return True
         share = WAIT_SHARE_MAX - (WAIT_SHARE_MAX - WAIT_SHARE_MIN) * crc32(request.request_id.encode()) / 2**32
         if self.clock.boottime() - responder.received_at > share * request.deadline_ms / 1000:
             return False
-        self._begun.append(request.request_id)
+        self._admitted_ids.append(request.request_id)
         return True
 
     async def in_threads(
         self, parts: Sequence[Callable[[], _Result]], is_wanted: Callable[[], bool] = lambda: True
     ) -> list[_Result]:
-        """Searches take turns at the threads. There are no results if they are not wanted by then."""
+        """Run `parts` in parallel, after those of earlier searches. Returns [] if they are not wanted by then."""
         async with self._turn:
             return await asyncio.gather(*map(self._executor.run, parts)) if is_wanted() else []
 
     async def load(self) -> None:
-        """Make `cache`. Raises ImportError."""
+        """Import the search code with numpy, and create `cache`. Raises ImportError."""
         await self.in_threads([partial(import_module, "trizone.storagenode.vectors.search")])
         if self.cache is None:
             from trizone.storagenode.vectors.cache import VectorCache
@@ -85,7 +89,7 @@ class VectorSearches:
             self.tasks.essential(self._sweep())
 
     def begin(self, hosted: HostedReplica, query: storage_pb2.Query) -> VectorSearch:
-        """Only after `load`."""
+        """Start a search of the replica, whose writes from now on update its cached blocks. Call `load` first."""
         from trizone.storagenode.vectors.cache import ReplicaBlocks
         from trizone.storagenode.vectors.search import VectorSearch
 
@@ -100,7 +104,7 @@ class VectorSearches:
 
     async def _sweep(self) -> None:
         while True:
-            await asyncio.sleep(SWEEP_SECONDS)
+            await asyncio.sleep(SWEEP_INTERVAL_S)
             for machine, (hosted, blocks) in list(self._blocks.items()):
                 if not _serves(hosted, machine):
                     blocks.clear()
@@ -112,7 +116,7 @@ def _serves(hosted: HostedReplica, machine: PartitionMachine) -> bool:
 
 
 class SearchRun:
-    """One request. The backlog calls `step` whenever it `may_run`, and while the replica has the same state machine."""
+    """One search of one replica. The backlog calls `step` whenever `may_run` is true, until it has answered."""
 
     def __init__(self, searches: VectorSearches, hosted: HostedReplica, responder: Responder) -> None:
         self._searches = searches
@@ -123,14 +127,15 @@ class SearchRun:
         self._reply: storage_pb2.QueryReply | None = None
         self._error: Exception | None = None
         self._is_waiting = False
-        self.waiting: Waiting | None = None
+        self.waiting: QueuedRequest | None = None
+        """Its place in the backlog, which tells whether it has expired."""
 
     def may_run(self) -> bool:
-        """False while it waits for the threads."""
+        """Return False while the search waits for a thread."""
         return not self._is_waiting
 
     def step(self) -> bool:
-        """Returns whether it has answered. Raises CorruptItem and StoreError."""
+        """Advance the search by one stage, and return whether it has answered. Raises CorruptItem and StoreError."""
         if isinstance(self._error, ImportError | MemoryError):
             self._responder.write(failure_of(internal(f"A storage node cannot search vectors: {self._error!r}")))
             return True
@@ -156,7 +161,7 @@ class SearchRun:
         return True
 
     def _is_wanted(self) -> bool:
-        return _serves(self._hosted, self._machine) and not (self.waiting and self.waiting.has_left)
+        return _serves(self._hosted, self._machine) and not (self.waiting and self.waiting.is_removed)
 
     async def _score(self, search: VectorSearch, round_: SearchRound) -> None:
         try:
@@ -167,9 +172,12 @@ class SearchRun:
             search.end_round(round_)
 
     async def _render(self, search: VectorSearch) -> None:
+        """Build the reply in a thread, because a projection decodes every item found."""
         self._reply = next(iter(await self._searches.in_threads([search.ranking.reply], self._is_wanted)), None)
 
     def _wait_for(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Run `work` in a task, and keep the backlog from calling `step` until it has ended."""
+
         async def run() -> None:
             try:
                 await work()

@@ -1,4 +1,9 @@
-"""Verifies a store for the export of a live table: before its first page here, and again after the last one."""
+"""Verifies a replica's store for an export of a live table, so that damage cannot silently drop items from the export.
+
+An export's scan has an id. Before a replica gives that scan its first page, it verifies its whole store, and after the
+last page the router asks for a *recheck*. Verification takes many steps, one for each request: until it has passed, the
+reply is `verifying`, and the router asks again.
+"""
 
 from __future__ import annotations
 
@@ -10,17 +15,22 @@ from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.integrity.verification import Verification
 
 SCANS_MAX: Final = 256
-"""The scan that has been silent for longest is forgotten, and would have its store verified again."""
+"""Beyond this, the least recently used scan is forgotten. If it returns, its store is verified again."""
 
 
 class VerifiedScans:
     """The verifications of a node's recent scans."""
 
     def __init__(self) -> None:
-        self._scans: dict[tuple[int, int, bool], Verification | None] = {}  # None once it has passed
+        self._scans: dict[tuple[int, int, bool], Verification | None] = {}
+        """By scan id, replica id and whether it is the recheck. The value is None once it has passed."""
 
-    def reply_instead(self, hosted: HostedReplica, query: storage_pb2.Query) -> storage_pb2.QueryReply | None:
-        """Take a step of the scan's verification. Returns None if it has passed, so that the page may be read."""
+    def verification_reply(self, hosted: HostedReplica, query: storage_pb2.Query) -> storage_pb2.QueryReply | None:
+        """Advance the scan's verification, and return the reply to send instead of a page, or None once it has passed.
+
+        Damage found before the first page raises, so the router retries on another replica. Damage found in the recheck
+        is reported as `damaged`, because the pages already sent may lack items.
+        """
         key = query.scan, hosted.replica.replica, query.is_recheck
         verification = self._scans.pop(key) if key in self._scans else Verification(hosted.store)
         try:

@@ -1,4 +1,8 @@
-"""Admits and decides writes on a leader, and queues their entries and replies."""
+"""The write path of a leader, from a checked request to a log entry whose reply waits for the commit.
+
+The partition's state machine makes the decision (`storagenode/state/writes/`). This module limits the memory of writes
+in flight, and carries the decision out: it proposes an entry, answers without one, or repeats an earlier reply.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.replicas.space_pressure import Pressure
 from trizone.storagenode.requests import Responder
-from trizone.storagenode.serving.parts import Defer, responder_of_next
+from trizone.storagenode.serving.parts import Defer, responder_for_part
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.encrypted import decrypt_payload
@@ -27,7 +31,8 @@ ENTRY_BYTES = 512
 """The memory that an entry in flight takes besides its payload."""
 PARTITION_BYTES_MAX = 8 << 20
 NODE_BYTES_MAX = 32 << 20
-"""Writes wait while a partition's uncommitted entries, those of all, or the log's unflushed ones have this size."""
+"""Writes wait while their partition's uncommitted entries have the first size, or while the node's uncommitted or
+unflushed entries have the second."""
 
 
 class WriteHandler:
@@ -48,23 +53,26 @@ class WriteHandler:
         self._log = log
         self._pressure = pressure
         self._unflushed_bytes = unflushed_bytes
-        self._writing: WeakSet[PendingAnswers] = WeakSet()
-        self._bytes = 0  # at least what waits; counted anew when it reaches the limit
+        self._with_pending_writes: WeakSet[PendingAnswers] = WeakSet()
+        self._in_flight_bytes = 0  # an upper bound: commits do not lower it, so it is recounted at the limit
 
     def has_room(self, hosted: HostedReplica) -> bool:
-        """Whether a write may be decided now, or has to wait for earlier ones."""
-        if self._bytes >= NODE_BYTES_MAX:
-            self._writing = WeakSet(each for each in self._writing if each.size)
-            self._bytes = max(sum(each.size for each in self._writing), self._unflushed_bytes())
-        if self._bytes < NODE_BYTES_MAX and hosted.answers.size < PARTITION_BYTES_MAX:
+        """Return whether a write to this replica may be handled now, or must wait until earlier ones are committed."""
+        if self._in_flight_bytes >= NODE_BYTES_MAX:
+            self._with_pending_writes = WeakSet(each for each in self._with_pending_writes if each.size)
+            self._in_flight_bytes = max(sum(each.size for each in self._with_pending_writes), self._unflushed_bytes())
+        if self._in_flight_bytes < NODE_BYTES_MAX and hosted.answers.size < PARTITION_BYTES_MAX:
             return True
         if (schema := hosted.partition.schema) is not None and schema.internal:
-            return True  # the ledger's rows commit and settle transactions
-        # A refusal need not wait.
+            return True  # internal tables include the transaction ledger, whose writes release locks
+        # A write that will be refused takes no memory, so it need not wait either.
         return not hosted.replica.may_write() or self._pressure.refusal(hosted, grows=True) is not None
 
     def write(self, hosted: HostedReplica, responder: Responder, defer: Defer) -> bool:
-        """Answer the next calls of a request, or queue their entry and return True. Raises CorruptItem, StoreBroken."""
+        """Decide the next calls of a request, and pass those that do not fit into the same entry to `defer`.
+
+        Returns True if it added an entry, which the caller must propose. Raises CorruptItem and StoreBroken.
+        """
         request = responder.request
         if not hosted.replica.may_write():
             responder.refuse(hosted.not_serving())
@@ -77,17 +85,19 @@ class WriteHandler:
         wall_ms = int(self._clock.wall() * 1000)
         position = hosted.next_position
         decision = hosted.partition.decide(request, wall_ms, position, responder.first)
-        responder = responder_of_next(decision.calls, responder, defer)
+        responder = responder_for_part(decision.calls, responder, defer)
         if isinstance(decision, Propose):
             hosted.payloads.append(decision.payload)
             size = len(decision.payload) + ENTRY_BYTES
             hosted.answers.expect(position, (responder, decision.reply), size=size)
-            self._writing.add(hosted.answers)
-            self._bytes += size
+            self._with_pending_writes.add(hosted.answers)
+            self._in_flight_bytes += size
             return True
         if isinstance(decision, Repeat):
-            self._tasks.essential(self._repeat(hosted, decision.position, decision.operation_id, responder))
+            self._tasks.essential(self._answer_retry(hosted, decision.position, decision.operation_id, responder))
             return False
+        # The reply needs no entry, as for a failed condition. If it rests on a write in flight, it waits for that
+        # commit.
         if decision.after and hosted.answers.join(decision.after, responder, decision.reply):
             return False
         if hosted.holds_lease():  # nothing needs applying: the decision saw the writes in flight
@@ -97,14 +107,19 @@ class WriteHandler:
             responder.refuse(hosted.not_serving())
         return False
 
-    async def _repeat(self, hosted: HostedReplica, position: int, operation_id: int, responder: Responder) -> None:
-        """Answer a retried write from its entry, which is in an ancestor's log if it precedes a split."""
+    async def _answer_retry(
+        self, hosted: HostedReplica, position: int, operation_id: int, responder: Responder
+    ) -> None:
+        """Repeat the reply to a write that was applied before, by reading its log entry at `position`.
+
+        If the write preceded a split, the entry is in the log of the ancestor partition that then owned the key.
+        """
         owner = hosted
         while (birth := owner.partition.lineage.birth) is not None and position <= birth.position:
             if (parent := self._find(birth.parent)) is None:
                 break
             owner = parent
-        if owner.partition.applied.position < position:  # the ancestor lags here, so its entry may be another
+        if owner.partition.applied.position < position:  # not known to be committed here, so it could be replaced
             responder.refuse(hosted.not_serving())
             return
         try:

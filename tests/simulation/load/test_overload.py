@@ -26,7 +26,7 @@ SEEDS = tiered([SCANS], slow=(*range(len(KINDS)), *OVERLOAD_FAILED), soak=range(
 @contextmanager
 def take_slowness_for_silence():
     """Only a reply is a sign of life, and the router's own stalls count against the node."""
-    with patch.object(RouterConnection, "_show_life", bool), patch.object(executor, "COUNTED_SECONDS_MAX", inf):
+    with patch.object(RouterConnection, "_send_keep_alive", bool), patch.object(executor, "COUNTED_SECONDS_MAX", inf):
         yield
 
 

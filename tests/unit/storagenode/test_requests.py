@@ -11,7 +11,7 @@ from tests.support.fakes.router import ManualClock
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.storagenode.requests import TELL_SECONDS, Responder, RouterConnection
+from trizone.storagenode.requests import REPORTED_DURATION_MIN_S, Responder, RouterConnection
 from trizone.storagenode.serving.load import ServingLoad
 
 
@@ -64,7 +64,9 @@ async def test_replies_that_are_made_together_leave_together() -> None:
     assert [(reply.id, reply.item.size, reply.node_ms) for reply in router.replies] == [(1, 1, 0), (2, 2, 0), (3, 3, 0)]
 
 
-@pytest.mark.parametrize(("seconds", "told", "logged"), [(TELL_SECONDS / 2, 0, 0), (0.5, 500, 0), (1.5, 1_500, 1)])
+@pytest.mark.parametrize(
+    ("seconds", "told", "logged"), [(REPORTED_DURATION_MIN_S / 2, 0, 0), (0.5, 500, 0), (1.5, 1_500, 1)]
+)
 async def test_a_router_hears_how_long_its_request_was_here(
     seconds: float, told: int, logged: int, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -105,7 +107,7 @@ def test_a_node_shows_life_only_while_it_owes_a_reply_and_its_disk_works(is_stuc
         router.answered = Mock(wait=asyncio.Event().wait)
 
         def handle(requests: storage_pb2.RequestBatch, _size: int, connection: RouterConnection) -> None:
-            connection.owed += 1
+            connection.unanswered_calls += 1
             held.append(Responder(connection, requests.requests[0]))
 
         tasks = Tasks()

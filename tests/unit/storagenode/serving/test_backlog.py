@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.runtime.tasks import Tasks
-from trizone.storagenode.serving.backlog import LONG_READS_AT_ONCE, Backlog, Waiting
+from trizone.storagenode.serving.backlog import LONG_READS_AT_ONCE, Backlog, QueuedRequest
 from trizone.storagenode.serving.load import BACKGROUND_SHARE, WAITING_BYTES_MAX, ServingLoad
 
 STEP_S = 0.001
@@ -30,7 +30,7 @@ class Node:
             self._worked += STEP_S
             return self.steps.count(name) == steps
 
-        waiting = Waiting(name, step, lambda: self.given_up.append(name), until, size, cancellable, **options)
+        waiting = QueuedRequest(name, step, lambda: self.given_up.append(name), until, size, cancellable, **options)
         self.backlog.add(key, waiting, is_long=is_long)
 
     async def drain(self):
@@ -110,10 +110,10 @@ async def test_a_full_node_reads_on_only_from_streams_with_little_waiting(node):
     node.congested = True
     node.add("table", 1, size=WAITING_BYTES_MAX)
     other = Backlog(node, Tasks(), node.load, lambda: True, bool)
-    other.add("export", Waiting(1, bool, bool, inf, 1_000, may_be_cancelled=True))
-    await other.room()
+    other.add("export", QueuedRequest(1, bool, bool, inf, 1_000, may_be_cancelled=True))
+    await other.wait_for_room()
     other.close()
-    reading = asyncio.create_task(node.backlog.room())
+    reading = asyncio.create_task(node.backlog.wait_for_room())
     await asyncio.sleep(1)
     assert not reading.done()
     node.backlog.close()
@@ -136,7 +136,7 @@ async def test_background_work_keeps_its_share_beside_clients_and_has_all_withou
 
 @virtual
 async def test_a_request_that_raises_ends_its_stream_and_not_the_node(node):
-    node.backlog.add("table", Waiting(1, lambda: 1 / 0, bool, inf, 1, may_be_cancelled=True))
+    node.backlog.add("table", QueuedRequest(1, lambda: 1 / 0, bool, inf, 1, may_be_cancelled=True))
     node.add("table", 2)
     await node.drain()
     assert (node.steps, node.backlog._tasks.error) == ([], None)

@@ -36,7 +36,7 @@ class Node:
             find, None, None, writes, Mock(short=False), clock, Mock(requests=0, turn_seconds=1)
         )
         backlog = Mock(queues={}, add=lambda _, waiting: self._waiting.append(waiting))
-        self._router = Mock(received_at=0.0, is_congested=False, owed=0, backlog=backlog, reply=self._reply)
+        self._router = Mock(received_at=0.0, is_congested=False, unanswered_calls=0, backlog=backlog, reply=self._reply)
 
     def _propose(self):
         self.leader._append(self.hosted.payloads.pop())
