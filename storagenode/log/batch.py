@@ -25,6 +25,8 @@ class Batch(msgspec.Struct):
     puts: list[Put] = msgspec.field(default_factory=list)
     """One for each chunk."""
     size: int = 0
+    number: int = 0
+    """Counts the batches of one `NodeLog` from 1, in the order in which they were taken."""
     place: tuple[int, int] = NOT_WRITTEN
     """(segment, offset of the frame), once written."""
 

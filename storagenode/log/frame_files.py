@@ -59,6 +59,7 @@ class FrameFiles:
 
     def recycle(self) -> None:
         """As `NodeLog.recycle`."""
+        assert self.oldest <= self.segment, "the segment that is being written is never trimmed"
         try:
             for number in [number for number in self._segments.numbers if number < self.oldest]:
                 self._segments.recycle(number, reuse=number >= self.fresh)
@@ -79,6 +80,8 @@ class FrameFiles:
         """Write the body, then the header, then sync. The frame counts as written only after the sync."""
         file = self._segments.file(self.segment)
         offset = self._end
+        assert offset % BLOCK == 0, "a write never touches a block that holds durable bytes"
+        assert offset + FRAME_HEADER_BYTES + len(body) <= self._capacity, "a frame ends within its segment"
         file.write_at(offset + FRAME_HEADER_BYTES, body)
         file.write_at(offset, frame_header(self.segment, self._next_batch, body))
         try:

@@ -174,8 +174,8 @@ class LogIndex:
         parts += [replica.checkpoint(partition) for partition, replica in sorted(self.replicas.items())]
         return b"".join(parts)
 
-    def put_entries(self, partition: int, entries: Sequence[Entry], place: int) -> None:
-        """Entries whose records lie one after another from location `place` on."""
+    def put_entries(self, partition: int, entries: Sequence[Entry], place: int) -> int:
+        """Index entries whose records lie one after another from location `place` on. Returns where they end."""
         positions = self._replica(partition).positions
         put = positions.put
         for entry in entries:
@@ -183,6 +183,8 @@ class LogIndex:
             place += HEADER_BYTES + len(entry.payload)
             if entry.kind == MEMBERSHIP:
                 positions.put_membership(entry.position, entry.payload)
+        assert positions.next == positions.first + len(positions.locations), "each position has one location"
+        return place
 
     def put_record(self, record_type: int, partition: int, a: int, b: int, payload: bytes) -> None:
         """A record of any type but ENTRY. Raises UnexpectedRecord if it cannot follow what was put before."""

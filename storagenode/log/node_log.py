@@ -18,7 +18,7 @@ from trizone.cluster.runtime.disk import Disk
 from trizone.replication.effects import HardState
 from trizone.replication.messages import Entry
 from trizone.storagenode.log import records
-from trizone.storagenode.log.batch import Batch, FlushQueue
+from trizone.storagenode.log.batch import NOT_WRITTEN, Batch, FlushQueue
 from trizone.storagenode.log.errors import LogTrimmed
 from trizone.storagenode.log.frame_files import FrameFiles
 from trizone.storagenode.log.frames import BLOCK, FRAME_HEADER_BYTES
@@ -73,6 +73,7 @@ class _Opened:
     replica: int
     last: int
     snapshot: int = 0
+    hard_state: HardState = HardState(0, 0)  # noqa: RUF009
 
 
 class NodeLog:
@@ -85,11 +86,12 @@ class NodeLog:
         self._waiting = FlushQueue()
         self._batch_bytes_max = min(BATCH_BYTES_MAX, segment_bytes // 4)
         self._opened = {
-            partition: _Opened(replica.replica, replica.positions.last, replica.snapshot_position)
+            partition: _Opened(replica.replica, replica.positions.last, replica.snapshot_position, replica.hard_state)
             for partition, replica in found.index.replicas.items()
         }
         self._forgetting = threading.Lock()
         self._appended: dict[int, int] = {}
+        self._batches_taken = self._batches_indexed = 0
 
     @classmethod
     def open(
@@ -157,6 +159,7 @@ class NodeLog:
             raise ValueError(f"a snapshot covers partition {partition} up to {opened.snapshot}: that never changes")
         if entries[0].position > opened.last + 1 or (len(entries) > 1 and not is_consecutive(entries)):
             raise ValueError(f"entries of partition {partition} leave a hole after position {opened.last}")
+        assert entries[0].epoch <= entries[-1].epoch, "epochs rise with positions"
         data = frame_entries(partition, entries) if framed is None else framed
         if len(data) > self._batch_bytes_max and len(entries) > 1:
             half = len(entries) // 2
@@ -168,7 +171,10 @@ class NodeLog:
 
     def append_hard_state(self, partition: int, state: HardState) -> None:
         """The latest epoch and vote. Raises KeyError for a partition that was not opened."""
-        self._opened[partition]
+        opened = self._opened[partition]
+        before, opened.hard_state = opened.hard_state, state
+        assert state.epoch >= before.epoch, "a replica's epoch never decreases"
+        assert state.epoch > before.epoch or before.vote in (0, state.vote), "a replica votes once in an epoch"
         self._waiting.add_record(records.HARD_STATE, partition, state.epoch, state.vote)
 
     def append_membership(self, partition: int, position: int, membership: bytes) -> None:
@@ -205,7 +211,10 @@ class NodeLog:
 
     def take(self) -> Batch:
         """Dequeue up to 4 MiB for the next flush. Call only while something is pending."""
-        return self._waiting.take(self._batch_bytes_max)
+        assert self._waiting, "a batch is never empty"
+        batch = self._waiting.take(self._batch_bytes_max)
+        batch.number = self._batches_taken = self._batches_taken + 1
+        return batch
 
     def write(self, batch: Batch) -> None:
         """Write a batch and make it durable; blocks.
@@ -213,23 +222,33 @@ class NodeLog:
         Raises LogFull when there is no room: the same batch may be written again later, and must be before any other.
         Raises LogBroken when a write or sync failed, and ever after.
         """
+        assert batch.number == self._batches_indexed + 1, "a new segment's checkpoint needs all earlier batches indexed"
+        assert batch.place == NOT_WRITTEN, "a batch is written once"
         self._files.write(batch)
 
     def written(self, batch: Batch) -> None:
         """Take note, on the event loop, that a batch is durable: its entries can be read from now on."""
+        assert batch.place != NOT_WRITTEN, "only a durable batch is indexed"
+        assert batch.number == self._batches_indexed + 1, "batches are indexed once, in order"
+        self._batches_indexed += 1
         segment, offset = batch.place
-        self._files.frames.setdefault(segment, array("I")).append(offset // BLOCK)
+        blocks = self._files.frames[segment]
+        assert blocks[-1] < offset // BLOCK, "a frame follows the previous one"
+        blocks.append(offset // BLOCK)
         place = location(segment, offset + FRAME_HEADER_BYTES)
         for chunk, put in zip(batch.chunks, batch.puts, strict=True):
             if len(put) == 2:
                 partition, entries = put
-                self._index.put_entries(partition, entries, place)
+                end = self._index.put_entries(partition, entries, place)
+                assert end == place + len(chunk), "the index and the written bytes agree on each entry's size"
                 self._appended[partition] = self._appended.get(partition, 0) + len(chunk)
             else:
                 self._index.put_record(*put)
                 if put[0] == records.PARTITION_DROPPED:
                     self._appended.pop(put[1], None)
             place += len(chunk)
+        if not self._waiting and batch.number == self._batches_taken and len(last := batch.puts[-1]) == 2:
+            assert self.last_position(last[0]) == self._opened[last[0]].last, "the index ends where the appends did"
 
     # Reading.
 
@@ -329,6 +348,7 @@ class NodeLog:
             self._files.oldest = max(self._files.oldest, segment)
             for partition, replica in self._index.replicas.items():
                 if replica.positions.forget_before(location(segment, 0)):
+                    assert replica.positions.first <= replica.snapshot_position + 1, "a snapshot covers what is trimmed"
                     trimmed[partition] = replica.positions.first
             for number in [number for number in self._files.frames if number < segment]:
                 del self._files.frames[number]

@@ -76,6 +76,7 @@ class Segments:
 
         Safe to retry after an error. Raises OSError (ENOSPC) if there is neither a spare nor space for a new file.
         """
+        assert not self.numbers or number - self.numbers[-1] in (0, 1), "segments are numbered without gaps"
         if number not in self.numbers:
             if not self._spares:
                 self._allocate_spare()
@@ -92,6 +93,7 @@ class Segments:
 
     def recycle(self, number: int, *, reuse: bool = True) -> None:
         """Turn the unused oldest or newest segment into a spare. Delete it if it is oversized or spares suffice."""
+        assert number in (self.numbers[0], self.numbers[-1]), "removing any other would leave a gap"
         with self._lock:
             file = self._files.pop(number, None)
             if file is not None:

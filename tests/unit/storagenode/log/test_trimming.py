@@ -127,6 +127,8 @@ def test_after_beginning_afresh_no_file_keeps_anything_of_trimmed_segments(disk:
     log.append_entries(P, entries(1, 1, size=1000))
     last = fill_segments(log, P, 2, 3)
     newest = log.read(P, last, 1)[0].payload
+    log.append_snapshot(P, 1, last)
+    flush(log)
     log.forget_before(2)
     log.recycle()
     assert [path for path in files_with(old) if path.endswith(".spare")]
