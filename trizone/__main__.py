@@ -18,6 +18,7 @@ from trizone.cluster.runtime.imports import without_garbage_collection
 from trizone.container.java_command import is_java_command
 from trizone.errors import ClientError, CommandError, SetupError
 from trizone.local.arguments import Parser
+from trizone.local.terminal import printable
 
 __all__ = ["main"]
 
@@ -190,12 +191,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     except BrokenPipeError:  # as in `trizone logs | head`; Python flushes once more when it exits
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 128 + signal.SIGPIPE
-    except CommandError as error:
-        print(error, file=sys.stderr)
-        return error.code
-    except ClientError as error:
-        print(error, file=sys.stderr)
-        return 2 if isinstance(error, SetupError) else 1
+    except (CommandError, ClientError) as error:
+        print(printable(str(error)), file=sys.stderr)  # always one line, although it may quote a file or a server
+        return error.code if isinstance(error, CommandError) else 2 if isinstance(error, SetupError) else 1
     except KeyboardInterrupt:
         return 130
 

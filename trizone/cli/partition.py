@@ -13,7 +13,7 @@ from trizone.cluster.clients.commands import SplitPartition
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser, number_between
 from trizone.local.progress import clear_progress, replace_line, warn
-from trizone.local.terminal import printable, progress_bar
+from trizone.local.terminal import progress_bar
 
 
 def define_partition(partition: Parser) -> None:
@@ -56,7 +56,7 @@ def _split(arguments: argparse.Namespace) -> None:
         clear_progress()
     detail = job.details(SplitDetail)
     if job.state != "COMPLETED":
-        raise CommandError(f"Partition {detail.parent} did not split: {printable(job.note)}", code=1)
+        raise CommandError(f"Partition {detail.parent} did not split: {job.note}", code=1)
     print(f"Partition {detail.parent} has split into {detail.left} and {detail.right}.")
 
 

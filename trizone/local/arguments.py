@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any, NoReturn
 
 from trizone.cluster.runtime.text_files import closest, suggestion
+from trizone.local.terminal import printable
 
 SYNONYMS = {"start": "up", "down": "stop", "ps": "status", "ls": "list", "add": "create"}
 """What other tools call our commands."""
@@ -30,7 +31,7 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str, meant: str | None = None) -> NoReturn:
         """Print the error and exit."""
-        sys.stderr.write(f"{self.prog}: {message.rstrip('.')}.{suggestion(meant)} See {self.prog} --help.\n")
+        sys.stderr.write(f"{self.prog}: {printable(message).rstrip('.')}.{suggestion(meant)} See {self.prog} --help.\n")
         sys.exit(2)
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:

@@ -40,24 +40,24 @@ def _cell(value: object) -> Styled:
 
 
 def printable(text: str) -> str:
-    """The text with control characters escaped, so that it cannot steer the terminal."""
+    """Return the text with control characters escaped, so that it cannot steer the terminal."""
     if text.isprintable():
         return text
     return "".join(character if character.isprintable() else repr(character)[1:-1] for character in text)
 
 
 def progress_bar(fraction: float, width: int = 20) -> str:
-    """Such as "[#####---------------]  25%". It rounds down, so only finished work shows 100%."""
+    """Draw a bar such as "[#####---------------]  25%". It rounds down, so only finished work shows 100%."""
     return f"[{'#' * int(fraction * width):-<{width}}] {int(fraction * 100):3}%"
 
 
 def counted(count: int, noun: str) -> str:
-    """Such as "1 router" and "2 routers"."""
+    """Return a count with its noun, such as "1 router" and "2 routers"."""
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 def command_line(*arguments: object) -> str:
-    """A quoted command that runs this installation of Trizone with `arguments`, from any folder."""
+    """Return a quoted command that runs this installation of Trizone with `arguments`, from any folder."""
     script = Path(sysconfig.get_path("scripts")) / "trizone"
     if not script.exists():
         program = [sys.executable, "-m", "trizone"]

@@ -141,6 +141,16 @@ def test_a_taken_name_gets_advice(stack, template):
     assert "Keep the logical id OrderItems" in stack("plan", template)[2]
 
 
+@pytest.mark.parametrize("action", ["plan", "deploy"])
+def test_each_change_that_would_fail_gets_a_line(stack, template, action):
+    table = "  T{0}: {{Type: AWS::Serverless::SimpleTable, Properties: {{TableName: {1}-{0}}}}}\n"
+    tables = "".join(table.format(number, template.stem) for number in range(2))
+    template.write_text(f"Transform: AWS::Serverless-2016-10-31\nResources:\n{tables}")
+    stack("deploy", template)
+    code, _, err = stack(action, template, "--name", f"another-{action}")
+    assert (code, ["outside this stack" in line for line in err.splitlines()]) == (1, [True, True])
+
+
 def test_a_given_parameter_stays_and_the_others_follow_their_defaults(cluster, template):
     table = cluster.deploy(template, parameters={"Key": "other"}).tables
     template.write_text(template.read_text().replace("none", "newer"))

@@ -18,6 +18,7 @@ from trizone.__main__ import main
         (["up", "--region", "a b"], "region"),
         (["up", "--leaders", "none"], "none"),
         (["up", "--bogus"], "--bogus"),
+        (["up", "--a\n\x1b[2J"], "--a\\n\\x1b[2J"),
         ([], "COMMAND"),
     ],
 )
@@ -69,3 +70,12 @@ def test_a_misspelled_name_gets_a_suggestion(line: str, meant: str, capsys: pyte
     with pytest.raises(SystemExit):
         main(line.split())
     assert f"Did you mean {meant}?" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("words", [["certs", "init", "--file"], ["status", "--config"], ["design", "check"]])
+def test_an_error_is_one_line_whatever_it_quotes(words, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("signal.signal", lambda *_: None)
+    assert main([*words, "a\n\x1b[2J"]) == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert "a\\n\\x1b[2J" in line

@@ -60,9 +60,9 @@ def read_prices(path: Path | None) -> Prices:
         with located(content):
             return prices_of(document.get("prices", {} if "tables" in document else document))
     except OSError as error:
-        raise CommandError(printable(f"{path} cannot be read: {error.strerror}.")) from None
+        raise CommandError(f"{path} cannot be read: {error.strerror}.") from None
     except DesignError as error:
-        raise CommandError(printable(f"{path}: {error}")) from None
+        raise CommandError(f"{path}: {error}") from None
 
 
 def advise_on_cluster(routers: Sequence[RouterClient], seconds: float | None, options: AdviceOptions) -> int:

@@ -17,7 +17,6 @@ from trizone.design.report import report_of
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.in_process import Cluster
-from trizone.local.terminal import printable
 
 
 def check(path: Path, load_s: int, *, strict: bool, as_json: bool) -> int:
@@ -39,9 +38,9 @@ def check(path: Path, load_s: int, *, strict: bool, as_json: bool) -> int:
                 print_report(report, strict=strict, as_json=as_json)
                 raise
     except OSError as error:
-        raise CommandError(printable(f"{error.filename or path} cannot be read: {error.strerror}.")) from None
+        raise CommandError(f"{error.filename or path} cannot be read: {error.strerror}.") from None
     except DesignError as error:
-        raise CommandError(printable(f"{path}: {error}")) from None
+        raise CommandError(f"{path}: {error}") from None
     except ApiError as error:
         raise client_error(error) from None
     return print_report(report, strict=strict, as_json=as_json)

@@ -7,39 +7,38 @@ import shlex
 import signal
 import sys
 import time
-from functools import partial
 from pathlib import Path
 from typing import Final
 
-from trizone.cli.stacks.actions import deploy_at_start, say
+from trizone.cli.stacks.actions import deploy_at_start, warn
 from trizone.cli.stacks.commands import add_template_options, template_words
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import ItemsAtRiskError
 from trizone.client.target import parse_endpoint
-from trizone.cluster.features import NOT_UPGRADED
+from trizone.dynamo.reasons import Reason
 from trizone.errors import ClientError, RefusedError
 from trizone.launcher.parent import die_with_parent
 from trizone.local.terminal import printable
 
-UPGRADE_WAIT_S: Final = 60
+UPGRADE_TIMEOUT_S: Final = 60
 """The first start of a new version raises the feature level only after some seconds."""
 
 
 def _deploy_when_upgraded(arguments: argparse.Namespace) -> None:
-    for second in range(UPGRADE_WAIT_S):
+    for second in range(UPGRADE_TIMEOUT_S):
         try:
             return _deploy(arguments)
         except RefusedError as error:
-            if not str(error).startswith(NOT_UPGRADED):
+            if error.reason is not Reason.NOT_UPGRADED:
                 raise
         if not second:
-            say("Waiting for the feature level of this version, which stacks need.", sys.stderr)
+            warn("Waiting for the feature level of this version, which stacks need.")
         time.sleep(1)
     return _deploy(arguments)
 
 
 def _deploy(arguments: argparse.Namespace) -> None:
-    deploy_at_start(RouterClient(arguments.endpoint), arguments, partial(say, file=sys.stderr))
+    deploy_at_start(RouterClient(arguments.endpoint), arguments, warn)
 
 
 if __name__ == "__main__":
@@ -62,4 +61,4 @@ if __name__ == "__main__":
             printable(f"{error} Nothing was changed. To go ahead, start without the stack and run{values} {command}")
         )
     except ClientError as error:
-        sys.exit(str(error))
+        sys.exit(printable(str(error)))

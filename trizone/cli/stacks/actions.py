@@ -10,7 +10,6 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict
-from functools import partial
 from itertools import chain, count
 from typing import TextIO
 
@@ -19,18 +18,18 @@ from trizone.client import connect
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import ItemsAtRiskError, PlannedChange, ProposedChanges, StackClient, StackSource
 from trizone.client.target import locate
-from trizone.errors import CommandError
+from trizone.errors import CommandError, RefusedError
 from trizone.local.terminal import counted, print_table, printable
 from trizone.stacks import DeployedStack
 
 
 def deploy(arguments: argparse.Namespace) -> None:
-    """With --json or --env, standard output gets only the result."""
-    report = partial(say, file=sys.stderr if arguments.json or arguments.env else sys.stdout)
+    """Show what a template changes, and apply it. With --json or --env, standard output gets only the result."""
+    report = warn if arguments.json or arguments.env else say
     client = _client(arguments, report)
     with client.planned(source_of(arguments)) as proposed:
         show_plan(proposed, report)
-        proposed.check()
+        _check(proposed, warn)
         if proposed.loss and not arguments.delete_items:
             _confirm(proposed.loss)
         with _advice():
@@ -50,18 +49,18 @@ def deploy(arguments: argparse.Namespace) -> None:
 
 
 def plan(arguments: argparse.Namespace) -> None:
-    """It fails if the deployment would."""
-    with _client(arguments, partial(say, file=sys.stderr)).planned(source_of(arguments)) as proposed:
+    """Show what a template changes, and fail if deploying it would."""
+    with _client(arguments, warn).planned(source_of(arguments)) as proposed:
         if arguments.json:
             shown = {name: asdict(proposed)[name] for name in ("name", "changes", "skipped", "warnings")}
             print(json.dumps(shown | {"changed": not proposed.is_empty}, indent=2))
         else:
             show_plan(proposed, say)
-        proposed.check()
+        _check(proposed, warn)
 
 
 def list_stacks(arguments: argparse.Namespace) -> None:
-    """All but deleted ones."""
+    """Print all stacks that are not deleted."""
     stacks = [
         {
             "name": each["StackName"],
@@ -82,7 +81,7 @@ def list_stacks(arguments: argparse.Namespace) -> None:
 
 
 def delete(arguments: argparse.Namespace) -> None:
-    """As on AWS, a missing stack is no error."""
+    """Delete a stack. As on AWS, a missing stack is no error."""
     client, name = _client(arguments, say), arguments.stack_name or arguments.name or ""
     with _advice():
         existed = client.delete(name, delete_items=arguments.delete_items, confirm=_confirm)
@@ -95,6 +94,7 @@ def deploy_at_start(router: RouterClient, arguments: argparse.Namespace, report:
     with client.planned(source_of(arguments)) as proposed:
         if not proposed.is_empty:
             show_plan(proposed, report)
+        _check(proposed, report)
         stack = client.apply(proposed, delete_items=False)
     show_end(proposed, stack, report)
     for logical_id, name in stack.tables.items():
@@ -102,7 +102,7 @@ def deploy_at_start(router: RouterClient, arguments: argparse.Namespace, report:
 
 
 def source_of(arguments: argparse.Namespace) -> StackSource:
-    """From the options of `add_template_options`."""
+    """Return the template that is named by the options of `add_template_options`."""
     return StackSource(arguments.stack, arguments.name, dict(arguments.parameter), arguments.stage, arguments.cdk_stack)
 
 
@@ -111,8 +111,13 @@ def say(text: str, file: TextIO | None = None) -> None:
     print(printable(text), file=file, flush=True)
 
 
+def warn(text: str) -> None:
+    """Print one line on standard error."""
+    say(text, sys.stderr)
+
+
 def show_plan(proposed: ProposedChanges, report: Callable[[str], None]) -> None:
-    """Changes, skipped resources and warnings."""
+    """Report the changes, skipped resources and warnings."""
     changes, skipped = proposed.changes, proposed.skipped
     report(f"Plan for the stack {proposed.name}: {counted(len(changes), 'change') if changes else 'no changes'}.")
     rows = [(each.action, each.logical_id, each.type, _details(each)) for each in changes]
@@ -125,14 +130,14 @@ def show_plan(proposed: ProposedChanges, report: Callable[[str], None]) -> None:
 
 
 def show_end(proposed: ProposedChanges, stack: DeployedStack, report: Callable[[str], None]) -> None:
-    """What the plan could not know."""
+    """Report the result, and the warnings that the plan did not have."""
     for warning in stack.warnings[len(proposed.warnings) :]:
         report(f"Warning: {warning}")
     report(f"The stack {stack.name} is {'deployed' if stack.changed else 'up to date'}.")
 
 
 def variables_of(stack: DeployedStack) -> dict[str, str]:
-    """The prefixes keep a template from setting a variable such as PATH."""
+    """Return the variables of --env. Their prefixes keep a template from setting a variable such as PATH."""
     variables: dict[str, str] = {}
     for prefix, values in (("TABLE", stack.tables), ("OUTPUT", stack.outputs)):
         for key, value in sorted(values.items()):
@@ -140,6 +145,14 @@ def variables_of(stack: DeployedStack) -> dict[str, str]:
             names = chain([name], (f"{name}_{number}" for number in count(2)))
             variables[next(each for each in names if each not in variables)] = value
     return variables
+
+
+def _check(proposed: ProposedChanges, report: Callable[[str], None]) -> None:
+    """Raise RefusedError for the last change that would fail. An error is one line, so `report` gets the others."""
+    if errors := [each.error for each in proposed.changes if each.error]:
+        for error in errors[:-1]:
+            report(error)
+        raise RefusedError(errors[-1])
 
 
 def _details(change: PlannedChange) -> str:
@@ -171,7 +184,7 @@ def _advice() -> Iterator[None]:
     except ItemsAtRiskError as error:
         raise CommandError(f"{error} Nothing was changed; add {DELETE_ITEMS} to go ahead.", code=1) from None
     except KeyboardInterrupt:
-        say("The cluster finishes what it has begun; run the command again to see the result.", sys.stderr)
+        warn("The cluster finishes what it has begun; run the command again to see the result.")
         raise
 
 

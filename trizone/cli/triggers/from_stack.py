@@ -18,7 +18,6 @@ from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError, SetupError
 from trizone.handlers.attachment import function_of, stream_of, table_of
 from trizone.handlers.definition import SUFFIXES, Handler, find_handler
-from trizone.local.terminal import printable
 from trizone.templates import kinds
 from trizone.templates.files.functions import TemplateHandler, handlers
 from trizone.templates.stack import PENDING, StackScope, StackTemplate, TemplateError
@@ -31,12 +30,12 @@ def stack_triggers(
     try:
         found = list(_DeployedTemplate(arguments, router).triggers(scratch))
     except TemplateError as error:
-        raise CommandError(printable(str(error)), code=1) from None
+        raise CommandError(str(error), code=1) from None
     except ApiError as error:
         raise client_error(error) from None
     if not found:
         which = f" of the function {arguments.function}" if arguments.function else ""
-        raise CommandError(printable(f"The stack has no trigger{which} whose handler can run here."), code=1)
+        raise CommandError(f"The stack has no trigger{which} whose handler can run here.", code=1)
     return found
 
 
@@ -47,7 +46,7 @@ class _DeployedTemplate:
         name = arguments.name or self._loaded.name
         if (stack := client.find(name)) is None or stack["StackStatus"] == REVIEW:
             advice = "deploy it with trizone stack deploy, or give its --name"
-            raise CommandError(printable(f"There is no stack {name}; {advice}."), code=1)
+            raise CommandError(f"There is no stack {name}; {advice}.", code=1)
         self._resources = client.resources(name)
         region, account_id = stack["StackId"].split(":")[3:5]
         self._scope = StackScope(name, region, account_id, stack["StackId"])

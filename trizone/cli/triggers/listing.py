@@ -13,7 +13,7 @@ from trizone.client.target import locate
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.handlers.attachment import function_of, table_of
-from trizone.local.terminal import RED, YELLOW, Styled, print_table, printable
+from trizone.local.terminal import RED, YELLOW, Styled, print_table
 
 
 def list_mappings(arguments: argparse.Namespace) -> None:
@@ -71,7 +71,7 @@ def _selected(client: MappingClient, name: str | None = None, function: str | No
     ]
     if not found and (name, function) != (None, None):
         wanted = " and ".join(repr(each) for each in (name, function) if each is not None)
-        raise CommandError(f"No mapping fits {printable(wanted)}; see trizone trigger list.", code=1)
+        raise CommandError(f"No mapping fits {wanted}; see trizone trigger list.", code=1)
     return sorted(found, key=lambda each: (table_of(each), function_of(each), each["EventSourceArn"]))
 
 
