@@ -17,12 +17,14 @@ from trizone.formats.rows import (
     FileError,
     FileRow,
     Findings,
+    NotUtf8Error,
     ReadOptions,
     Rows,
+    error_row,
 )
 from trizone.formats.sheets.columns import HEADER_LINES_MAX, Record, has_keys, no_header, sheet_rows
 from trizone.formats.signatures import START_BYTES, signature_of
-from trizone.formats.streams import NOT_UTF8, is_decoded, peek_lines
+from trizone.formats.streams import is_decoded, peek_lines
 
 DELIMITERS: Final = ",;\t|: "
 
@@ -57,7 +59,7 @@ def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
                 if fitting and (exactly or delimiters != DELIMITERS[4:]):
                     return at, max(fitting, key=lambda each: len(cells[each]))
     first = lines[filled[0]].strip()[:200]
-    raise FileError(no_header(options.keys, first) if is_decoded(first) else NOT_UTF8)
+    raise FileError(no_header(options.keys, first)) if is_decoded(first) else NotUtf8Error()
 
 
 class _Lines:
@@ -122,5 +124,5 @@ def _records(lines: _Lines, delimiter: str, padded: bool, options: ReadOptions) 
         elif len(cells) - cells.count("") > VALUES_MAX // 2:
             yield FileRow(line, error=TOO_MANY_VALUES, malformed=is_first)
         else:
-            yield (line, cells) if is_first or is_decoded(text) else FileRow(line, error=NOT_UTF8)
+            yield (line, cells) if is_first or is_decoded(text) else error_row(line, NotUtf8Error())
             is_first = False

@@ -16,8 +16,8 @@ from amazon.ion import simpleion
 
 from trizone.formats.ion_binary import NUMBER_TOO_LONG
 from trizone.formats.ion_symbols import MARK, VERSION, MarkedSymbols, marked
-from trizone.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, TOO_MANY_VALUES, FileError
-from trizone.formats.streams import NOT_UTF8, is_decoded, text_of
+from trizone.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, TOO_MANY_VALUES, FileError, NotUtf8Error
+from trizone.formats.streams import is_decoded, text_of
 
 _MODEL: Final = simpleion.IonPyValueModel
 _UNDECODED: Final = re.compile("[\ud800-\udfff]")
@@ -93,7 +93,8 @@ class _CheckedText:
         self._text = text
         self._values_max = values_max
         self._piece = io.BytesIO()
-        self._open_token = self._problem = ""
+        self._open_token = ""
+        self._problem: FileError | None = None
         self._length = self._values = 0
         self._ended = self.has_marks = False
         self.error: Exception | None = None
@@ -119,16 +120,16 @@ class _CheckedText:
             # Pieces grow with an open token, because each one scans it again.
             self._piece = io.BytesIO(self._checked(count + len(self._open_token)).encode())
         if not data and self._problem:
-            raise FileError(self._problem)
+            raise self._problem
         return data
 
     def _checked(self, length: int) -> str:
         try:
             piece = self._text.read(length)
         except UnicodeError:
-            piece, self._problem = "", f"The file is not valid {self._text.encoding}"
+            piece, self._problem = "", FileError(f"The file is not valid {self._text.encoding}")
         if not is_decoded(piece):
-            piece, self._problem = _UNDECODED.split(piece, maxsplit=1)[0], NOT_UTF8
+            piece, self._problem = _UNDECODED.split(piece, maxsplit=1)[0], NotUtf8Error()
         self._ended = not piece or bool(self._problem)
         text = self._open_token + piece + "\n" * self._ended
         parts, end = self._closed_tokens(text)
@@ -139,7 +140,7 @@ class _CheckedText:
                 raise FileError(TOO_MANY_VALUES)
         self._length -= len(parts) // 2 * len(MARK)
         if _LONG_NUMBER.match(self._open_token):
-            self._problem, self._ended = NUMBER_TOO_LONG, True
+            self._problem, self._ended = FileError(NUMBER_TOO_LONG), True
         elif self._ended:
             return ("".join(parts) + self._open_token)[:-1]
         return "".join(parts)

@@ -11,9 +11,19 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import canonical_item
 from trizone.formats.json_size import has_too_many_values
 from trizone.formats.plain_json import ExactNumber, parse_exact, typed_value
-from trizone.formats.rows import NESTED_TOO_DEEPLY, TOO_MANY_VALUES, FileRow, Findings, ReadOptions, is_change
+from trizone.formats.rows import (
+    NESTED_TOO_DEEPLY,
+    TOO_MANY_VALUES,
+    FileRow,
+    Findings,
+    NotUtf8Error,
+    ReadOptions,
+    TooManyValuesError,
+    error_row,
+    is_change,
+)
 from trizone.formats.sdk_values import mixed_values, standard_value, tagged_objects
-from trizone.formats.streams import NOT_UTF8, is_decoded
+from trizone.formats.streams import is_decoded
 
 TAGGED: Final = "tagged-json"
 NOT_AN_OBJECT: Final = "Expected an object with the attributes of an item"
@@ -23,11 +33,11 @@ exact: Final = json.JSONDecoder(parse_float=ExactNumber, parse_int=ExactNumber, 
 def decoded(text: str, options: ReadOptions) -> Any:
     """The value, with numbers that may have lost digits. Raises ValueError."""
     if has_too_many_values(text, options):
-        raise ValueError(TOO_MANY_VALUES)
+        raise TooManyValuesError(TOO_MANY_VALUES)
     try:
         return orjson.loads(text)
     except orjson.JSONDecodeError as error:
-        raise ValueError(f"Invalid JSON: {error.msg}" if is_decoded(text) else NOT_UTF8) from None
+        raise ValueError(f"Invalid JSON: {error.msg}") if is_decoded(text) else NotUtf8Error() from None
 
 
 class JsonItems:
@@ -49,7 +59,7 @@ class JsonItems:
         try:
             value = decoded(text, self.options) if value is None else value
         except ValueError as error:
-            return FileRow(line, error=str(error), malformed=True)
+            return error_row(line, error, malformed=True)
         if type(value) is not dict:
             return FileRow(line, error=NOT_AN_OBJECT, malformed=True)
         member = ""

@@ -10,7 +10,16 @@ from typing import Final
 from trizone.formats.json_items import JsonItems, decoded
 from trizone.formats.json_text import LINE_LENGTH_MAX, TOO_LONG, JsonText, TooLargeError, outline_of
 from trizone.formats.json_wrappers import LISTS, Walk
-from trizone.formats.rows import TOO_MANY_VALUES, FileError, FileRow, Findings, ReadOptions, Rows, row_of
+from trizone.formats.rows import (
+    FileError,
+    FileRow,
+    Findings,
+    ReadOptions,
+    Rows,
+    TooManyValuesError,
+    error_row,
+    row_of,
+)
 from trizone.formats.streams import peek_lines
 
 PIECE_LENGTH: Final = 1 << 18
@@ -44,7 +53,7 @@ def _strict_row(line: int, text: str, options: ReadOptions) -> FileRow:
     try:
         return row_of(line, decoded(text.removeprefix("\ufeff"), options), options)
     except ValueError as error:
-        return FileRow(line, error=str(error), malformed=str(error) != TOO_MANY_VALUES)
+        return error_row(line, error, malformed=not isinstance(error, TooManyValuesError))
 
 
 def _is_cut(piece: str) -> bool:
@@ -95,7 +104,7 @@ def _line_rows(line: int, text: str, items: JsonItems) -> Rows:
         value = decoded(text, items.options)
     except ValueError as error:
         if "after" not in str(error) or not _SEVERAL.search(text):  # Firehose puts nothing between its records
-            yield FileRow(line, error=str(error), malformed=True)
+            yield error_row(line, error, malformed=True)
             return
     else:
         if items.is_record(value):

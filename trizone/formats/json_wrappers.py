@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from trizone.formats.json_items import JsonItems, decoded
 from trizone.formats.json_text import HEAD_LENGTH, JsonText, Outline, string_at
 from trizone.formats.plain_json import parse_exact
-from trizone.formats.rows import NESTED_TOO_DEEPLY, FileRow
+from trizone.formats.rows import NESTED_TOO_DEEPLY, FileRow, error_row
 from trizone.formats.workbench import has_auto_scaling, table_request
 from trizone.formats.write_requests import ACTIONS, MEMBERS, action_row, folded, request_row, stream_row, table_in
 
@@ -74,7 +74,7 @@ class Walk:
             decoded(text, self.items.options)
             return row_of(self.items, line, parse_exact(text))
         except ValueError as error:
-            return FileRow(line, error=str(error))
+            return error_row(line, error)
         except RecursionError:
             return FileRow(line, error=NESTED_TOO_DEEPLY)
 
@@ -104,7 +104,7 @@ class Walk:
         except json.JSONDecodeError:
             raise  # the text has not moved on
         except ValueError as error:
-            yield FileRow(line, error=f"The definition of a table is not valid: {error}")
+            yield error_row(line, error, text="The definition of a table is not valid: {}")
 
     def small(self) -> Any:
         """The next value. Raises ValueError."""

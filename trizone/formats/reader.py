@@ -9,7 +9,7 @@ from typing import IO
 
 from trizone.formats.csv_rows import csv_rows
 from trizone.formats.json_rows import PIECE_LENGTH, json_rows
-from trizone.formats.rows import FileError, FileRow, Findings, ReadOptions, Rows
+from trizone.formats.rows import FileError, Findings, ReadOptions, Rows, error_row
 from trizone.formats.streams import Decompressor, text_lines
 
 
@@ -27,7 +27,7 @@ def read_rows(file: IO[bytes], options: ReadOptions, findings: Findings | None =
             if row is not None and row.malformed and not options.lenient:
                 return
     except (FileError, csv.Error) as error:
-        yield FileRow(line + 1, error=f"{error}; the rest of the file is skipped", malformed=True)
+        yield error_row(line + 1, error, malformed=True, text="{}; the rest of the file is skipped")
 
 
 def missing_library(file_format: str | None) -> str | None:

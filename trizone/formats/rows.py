@@ -25,6 +25,17 @@ class FileError(Exception):
     """The rest of a file cannot be read."""
 
 
+class NotUtf8Error(FileError, ValueError):
+    """The text is probably in another encoding. It ends one row if the reader can go on, and otherwise the file."""
+
+    def __init__(self) -> None:
+        super().__init__("The text is not valid UTF-8")
+
+
+class TooManyValuesError(ValueError):
+    """A JSON record is too large for an item, though it may be well-formed."""
+
+
 class ReadOptions(msgspec.Struct, frozen=True, kw_only=True):
     """How to read a file. `types` has the CSV columns that are not strings, and `keys` the table's key attributes.
 
@@ -63,6 +74,8 @@ class FileRow(msgspec.Struct):
     error: str = ""
     malformed: bool = False
     """The error is one of syntax."""
+    not_utf8: bool = False
+    """The error is one of encoding."""
     deleted: bool = False
     """`item` is the key of an item to delete."""
     replaces: bool = False
@@ -96,6 +109,11 @@ class Findings(msgspec.Struct):
 
 Rows: TypeAlias = Iterator[FileRow | None]
 """None stands for an empty row, so that each step takes a bounded time."""
+
+
+def error_row(line: int, error: Exception, *, malformed: bool = False, text: str = "{}") -> FileRow:
+    """Return the row that reports an exception. Its message takes the place of the braces in `text`."""
+    return FileRow(line, error=text.format(error), malformed=malformed, not_utf8=isinstance(error, NotUtf8Error))
 
 
 def row_of(

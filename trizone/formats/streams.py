@@ -15,7 +15,6 @@ from trizone.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, Compression
 
 FRAMES_MAX = 20_000
 """Of zstd, in one record. Each takes microseconds, even if it is empty."""
-NOT_UTF8 = "The text is not valid UTF-8"
 _MAGIC: dict[bytes, Compression] = {b"\x1f\x8b": "GZIP", b"\x28\xb5\x2f\xfd": "ZSTD"}
 
 

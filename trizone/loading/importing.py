@@ -15,7 +15,6 @@ from trizone.dynamo.values import canonical_value
 from trizone.errors import CommandError
 from trizone.formats.reader import missing_library
 from trizone.formats.rows import FileRow, Findings, Format
-from trizone.formats.streams import NOT_UTF8
 from trizone.loading.archives import unpacked
 from trizone.loading.loading import ROUND_WRITES, BatchedWrite, SingleWrite, write_items
 from trizone.loading.options import ImportedTable, ImportOptions, ImportReporter, ImportResult
@@ -192,7 +191,7 @@ class _Import:
         self._has_bad_rows = True
         if name:
             self._counts[name].bad_rows += 1
-        advice = " (name its --encoding, such as cp1252)" if NOT_UTF8 in row.error else ""
+        advice = " (name its --encoding, such as cp1252)" if row.not_utf8 else ""
         self._reporter.warn_incomplete(f"{path}:{row.line}: {row.error[:MESSAGE_LENGTH_MAX]}{advice}")
 
     def _report(self, path: Path, count: int, findings: Findings, home: str) -> None:

@@ -37,6 +37,10 @@ class UnknownValueError(TemplateError):
         self.name, self.source = name, source
 
 
+class NotATemplateError(TemplateError):
+    """The file is well-formed, but of another kind."""
+
+
 class TemplateLimitError(TemplateError):
     """Ends the reading, even of a part that would otherwise be passed over."""
 

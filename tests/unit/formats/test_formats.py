@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import gzip
+import io
 import json
 import sys
 from random import Random
@@ -16,6 +17,7 @@ from tests.unit.formats.samples import ITEM, JSON, LINE, read
 from trizone.dynamo.values import canonical_item, dump
 from trizone.formats.export_lines import ItemChange, export_lines
 from trizone.formats.manifests import Export, manifests
+from trizone.formats.reader import read_rows
 from trizone.formats.rows import RECORD_BYTES_MAX, ReadOptions
 from trizone.router.transfers.object_rows import ObjectRows
 
@@ -131,6 +133,21 @@ async def test_a_large_object_is_read_in_ranges():
     source = ObjectRows(store, await anext(store.list()))
     rows = [(index, row.item["id"]["S"]) async for index, row in source.rows(ReadOptions(format="CSV"), skip=3)]
     assert rows == [(n, str(n)) for n in range(3, 50)]
+
+
+@pytest.mark.parametrize(
+    ("kind", "text"),
+    [
+        ("CSV", "größe\n1"),
+        ("CSV", "id\ngröße"),
+        ("ION", "{Item:{id:'größe'}}"),
+        ("DYNAMODB_JSON", '{"id": "größe"}'),
+        ("DYNAMODB_JSON", '[{"id": "größe"}]'),
+    ],
+)
+def test_a_row_says_that_its_error_is_one_of_encoding(kind, text):
+    (row,) = filter(None, read_rows(io.BytesIO(text.encode("cp1252")), ReadOptions(format=kind, lenient=True)))
+    assert row.not_utf8
 
 
 @pytest.mark.parametrize("member", ["'größe':1", "a:'größe'::[1]", 'a:"größe"'])

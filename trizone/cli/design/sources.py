@@ -31,7 +31,7 @@ from trizone.router.stacks.model import Definition, PropertyError
 from trizone.router.stacks.table_definition import define_global_table, define_table, ttl_attribute
 from trizone.router.stacks.table_requests import create_request
 from trizone.templates import kinds
-from trizone.templates.errors import TemplateError
+from trizone.templates.errors import NotATemplateError, TemplateError
 from trizone.templates.files.loading import LoadOptions, load
 from trizone.templates.stack import StackScope, StackTemplate
 
@@ -69,7 +69,7 @@ class FileSource:
         """What is wrong with a file that was tried as a template, and may be none."""
         if _DESIGN.search(self._content):
             return f"{self._path} is a design file already; run trizone design check on it."
-        if "not a template" not in error.reason:
+        if not isinstance(error, NotATemplateError):
             return str(error)
         if not self._content.strip() and self._path.is_file():
             return f"{self._path} is empty."

@@ -14,10 +14,19 @@ from typing import Final, TypeAlias
 from trizone.dynamo.values import AttributeValue, Item
 from trizone.formats.json_size import has_too_many_values
 from trizone.formats.plain_json import parse_plain
-from trizone.formats.rows import TOO_MANY_VALUES, VALUES_MAX, FileError, FileRow, Findings, ReadOptions, Rows
+from trizone.formats.rows import (
+    TOO_MANY_VALUES,
+    VALUES_MAX,
+    FileError,
+    FileRow,
+    Findings,
+    NotUtf8Error,
+    ReadOptions,
+    Rows,
+)
 from trizone.formats.sheets.console_cells import AWS_CONSOLE, nested_value, typed_cell, unguarded
 from trizone.formats.sheets.local_numbers import NumberColumn, readings
-from trizone.formats.streams import NOT_UTF8, is_decoded
+from trizone.formats.streams import is_decoded
 from trizone.formats.typed_csv import Column, parse_cell, parse_heading, unescaped
 
 HEADER_LINES_MAX: Final = 20
@@ -91,7 +100,7 @@ class _Header:
         if len(names) > VALUES_MAX:
             raise FileError(TOO_MANY_VALUES)
         if not is_decoded("".join(names)):
-            raise FileError(NOT_UTF8)
+            raise NotUtf8Error
         if repeated := [name for name, count in Counter(names).items() if name and count > 1]:
             raise FileError(f"The header has the column {repeated[0][:200]!r} twice")
         if not options.lenient and (missing := set(options.keys) - set(names)):

@@ -18,7 +18,7 @@ from trizone.templates.document import (
     parse,
     place_of,
 )
-from trizone.templates.errors import TemplateError, TemplateLimitError, TemplatePath, WorkAllowance
+from trizone.templates.errors import NotATemplateError, TemplateError, TemplateLimitError, TemplatePath, WorkAllowance
 from trizone.templates.files.cdk import MANIFEST, choose_stack
 from trizone.templates.files.reading import LoadedTemplate, LoadOptions, ProjectFiles, read_bytes, stack_name
 from trizone.templates.files.serverless import load_service
@@ -58,10 +58,10 @@ def load(path: Path, options: LoadOptions | None = None) -> LoadedTemplate:
             return replace(loaded, name=stack_name(stack.name), region=stack.region)
         if "service" in sections or "provider" in sections:
             return load_service(parse(body, str(path), old_booleans=False), path.parent, options)
+        if "app" in sections:
+            raise TemplateError("This is a CDK project; run cdk synth and give cdk.out.", file=str(path))
         reason = "This is not a template: it has neither Resources, as CloudFormation's, nor service, as Serverless's."
-        raise TemplateError(
-            "This is a CDK project; run cdk synth and give cdk.out." if "app" in sections else reason, file=str(path)
-        )
+        raise NotATemplateError(reason, file=str(path))
     return _template(body, path, options, document)
 
 
