@@ -1,7 +1,8 @@
 """Reads one sheet of an Excel workbook, row by row. Only its shared strings and styles stay in memory.
 
 openpyxl's own worksheets hide whether a formula has a result, fill every gap with empty cells, and keep a trace of
-each row. So this module gives the sheet's elements to openpyxl's parser itself.
+each row. So this module gives the sheet's elements to openpyxl's parser itself, which only its private
+module `_reader` offers.
 """
 
 from __future__ import annotations
@@ -10,18 +11,20 @@ import re
 import warnings
 import zipfile
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import date, datetime, time, timedelta
+from functools import partial
 from itertools import chain, islice
 from typing import IO, Any, Final, NamedTuple
 from xml.etree.ElementTree import Element, iterparse
 
 from openpyxl.reader.excel import ExcelReader
 from openpyxl.styles.numbers import BUILTIN_FORMATS_MAX_SIZE
-from openpyxl.styles.stylesheet import apply_stylesheet
+from openpyxl.styles.stylesheet import Stylesheet
 from openpyxl.utils import get_column_letter, range_boundaries
 from openpyxl.worksheet import _reader as parts
-from openpyxl.xml.constants import SHEET_MAIN_NS
+from openpyxl.xml.constants import ARC_STYLE, SHEET_MAIN_NS
+from openpyxl.xml.functions import fromstring
 
 from trizone.formats.rows import FileError, FileRow, Findings, ReadOptions, Rows
 from trizone.formats.sheets.columns import (
@@ -101,7 +104,8 @@ def workbook_rows(file: IO[bytes], options: ReadOptions, findings: Findings) -> 
             reader.archive, archive.limit = archive, PART_BYTES_MAX
             reader.read_manifest()
             reader.read_workbook()
-            apply_stylesheet(reader.archive, reader.wb)
+            has_styles = ARC_STYLE in archive.namelist()
+            styles = Stylesheet.from_tree(fromstring(archive.read(ARC_STYLE))) if has_styles else Stylesheet()
             parts_of = {sheet.name: (sheet.state, link) for sheet, link in reader.parser.find_sheets()}
             archive.limit = STRINGS_BYTES_MAX
             reader.read_strings()
@@ -111,13 +115,15 @@ def workbook_rows(file: IO[bytes], options: ReadOptions, findings: Findings) -> 
             for name, (state, link) in parts_of.items()
             if link.Type.endswith("/worksheet")
         }
-        yield from sheet_rows(_chosen_sheet(reader, sheets, options, findings), options, findings)
+        yield from sheet_rows(
+            _chosen_sheet(partial(_Sheet, reader, styles, findings), sheets, options, findings), options, findings
+        )
     except (*_DAMAGE, *_UNSUPPORTED) as error:
         raise FileError(f"The file is not a valid .xlsx workbook: {str(error)[:200]}") from error
 
 
 def _chosen_sheet(
-    reader: Any, sheets: dict[str, _SheetPart], options: ReadOptions, findings: Findings
+    new_sheet: Callable[[], _Sheet], sheets: dict[str, _SheetPart], options: ReadOptions, findings: Findings
 ) -> Iterator[Record]:
     """The records from the header on, of the named sheet or of the first visible one that has the keys."""
     titles = ", ".join(map(repr, sheets))[:500]
@@ -128,7 +134,7 @@ def _chosen_sheet(
         raise FileError(f"The workbook has no sheet {options.sheet!r}{advice}")
     problem = doubted = ""
     for name in names:
-        records, is_doubtful, problem_here = _from_header(_Sheet(reader, findings).records(sheets[name].path), options)
+        records, is_doubtful, problem_here = _from_header(new_sheet().records(sheets[name].path), options)
         if records is not None and doubted:
             raise FileError(f"The sheets {doubted!r} and {name!r} both name the key{advice}")
         if records is not None and not is_doubtful:
@@ -141,7 +147,7 @@ def _chosen_sheet(
         if not doubted:
             return iter(())
         name = doubted
-        records, _, _ = _from_header(_Sheet(reader, findings).records(sheets[name].path), options)
+        records, _, _ = _from_header(new_sheet().records(sheets[name].path), options)
     if advice and not wanted:
         findings.note("sheet", 0, f"Only the sheet {name!r} is imported{advice}")
     return records or iter(())
@@ -165,20 +171,19 @@ def _code_shape(number_format: str) -> list[str]:
 
 
 class _Sheet:
-    def __init__(self, reader: Any, findings: Findings) -> None:
-        book = reader.wb
+    def __init__(self, reader: Any, styles: Any, findings: Findings) -> None:
         self._archive, self._findings = reader.archive, findings
         self._parser = parts.WorkSheetParser(
             None,
             reader.shared_strings,
             data_only=True,
-            epoch=book.epoch,
-            date_formats=book._date_formats,
-            timedelta_formats=book._timedelta_formats,
+            epoch=reader.wb.epoch,
+            date_formats=styles.date_formats,
+            timedelta_formats=styles.timedelta_formats,
         )
-        formats = dict(enumerate(book._number_formats, BUILTIN_FORMATS_MAX_SIZE))
-        styles = (formats.get(style.numFmtId, "") for style in book._cell_styles)
-        self._codes = {at: shape for at, each in enumerate(styles) if (shape := _code_shape(each))}
+        formats = dict(enumerate(styles.number_formats, BUILTIN_FORMATS_MAX_SIZE))
+        by_style = (formats.get(style.numFmtId, "") for style in styles.cell_styles)
+        self._codes = {at: shape for at, each in enumerate(by_style) if (shape := _code_shape(each))}
 
     def records(self, path: str) -> Iterator[Record]:
         parents: list[Element] = []
