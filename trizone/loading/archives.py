@@ -16,7 +16,6 @@ from pathlib import Path, PurePosixPath
 from typing import IO, Final
 
 from trizone.errors import CommandError
-from trizone.local.terminal import printable
 
 ARCHIVE: Final = re.compile(r".+\.(zip|tgz|tbz2|tar(\.(gz|bz2|xz))?)", re.IGNORECASE)
 FILES_MAX: Final = 100_000
@@ -37,7 +36,7 @@ def unpacked(path: Path, warn: Callable[[str], None]) -> Iterator[Path]:
         try:
             _unpack(path, folder, warn)
         except _DAMAGE as error:
-            raise CommandError(printable(f"The archive {path} cannot be unpacked: {str(error)[:200]}.")) from None
+            raise CommandError(f"The archive {path} cannot be unpacked: {str(error)[:200]}.") from None
         yield folder
 
 

@@ -21,7 +21,7 @@ from trizone.loading.loading import (
 )
 from trizone.loading.schema import create_table, schema_of
 from trizone.local.progress import NO_STATUS, ProgressCallback, ProgressEvent
-from trizone.local.terminal import counted, printable
+from trizone.local.terminal import counted
 from trizone.router.jobs.bulk_writes import put_of
 
 
@@ -89,12 +89,12 @@ def _plan(
     except EndpointError as error:
         if error.kind != "ResourceNotFoundException":
             raise
-        raise CommandError(printable(f"{source.endpoint} has no table {original}{_whose(source)}"), code=1) from None
+        raise CommandError(f"{source.endpoint} has no table {original}{_whose(source)}", code=1) from None
     _check_is_other(client, original, described["Table"])
     try:
         schema = schema_of(described)
     except (ApiError, ValueError, LookupError, TypeError, AttributeError) as error:
-        raise CommandError(printable(f"The schema of {original} at {source.endpoint} is not valid: {error}.")) from None
+        raise CommandError(f"The schema of {original} at {source.endpoint} is not valid: {error}.") from None
     try:
         existing = existing_schema(client, name, schema, append=options.append)
     except HasItemsError:

@@ -23,7 +23,7 @@ from trizone.loading.schema import create_table
 from trizone.loading.sources import FORCED, Source, find_source, natural_order
 from trizone.loading.survey import FileSurvey
 from trizone.local.progress import NO_STATUS, ProgressCallback, ProgressEvent
-from trizone.local.terminal import counted, printable
+from trizone.local.terminal import counted
 from trizone.router.jobs.bulk_writes import put_of
 
 MESSAGE_LENGTH_MAX: Final = 1_000
@@ -45,8 +45,7 @@ def import_path(
                     raise CommandError(f"{advice}.")
             return _Import(client, source, options).run()
     except OSError as error:
-        problem = error.strerror or error
-        raise CommandError(printable(f"{error.filename or path} cannot be read: {problem}.")) from None
+        raise CommandError(f"{error.filename or path} cannot be read: {error.strerror or error}.") from None
     except CommandError as error:
         error.args = (reporter.with_archive_path(str(error)),)
         raise
@@ -115,7 +114,7 @@ class _Import:
                         return
         if has_items:
             name, known = min(unseen), [name for each in self._targets.values() for name in each.found.types]
-            hint = printable(suggestion(closest(name, known)))
+            hint = suggestion(closest(name, known))
             raise CommandError(f"No row has a value for {name!r}; give {unseen[name]} once for each column.{hint}")
 
     def _rows(self, path: Path, kind: Format, findings: Findings, *, literally: bool = False) -> Iterator[FileRow]:

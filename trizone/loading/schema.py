@@ -13,7 +13,6 @@ from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeySchema
 from trizone.errors import CommandError
-from trizone.local.terminal import printable
 from trizone.router.shapes.model import shapes
 
 SCHEMA_FILE: Final = "table.json"
@@ -37,13 +36,12 @@ def read_schema(path: Path) -> TableSpec:
 
 def checked_schema(content: Any, place: str) -> TableSpec:
     """Do as `schema_of`, but raise CommandError, which names `place`."""
-    path = printable(place)
     try:
         return schema_of(content)
     except (ValueError, ApiError) as error:
-        raise CommandError(f"The schema {path} is not valid: {printable(str(error))}.") from None
+        raise CommandError(f"The schema {place} is not valid: {error}.") from None
     except (LookupError, TypeError, AttributeError, RecursionError):
-        raise CommandError(f"{path} is neither the output of DescribeTable nor the input of CreateTable.") from None
+        raise CommandError(f"{place} is neither the output of DescribeTable nor the input of CreateTable.") from None
 
 
 def schema_of(content: dict[str, Any]) -> TableSpec:

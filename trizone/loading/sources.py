@@ -20,7 +20,6 @@ from trizone.loading.archives import ARCHIVE
 from trizone.loading.options import DIALECTS, ImportReporter
 from trizone.loading.reading import content_of
 from trizone.loading.schema import SCHEMA_FILE
-from trizone.local.terminal import printable
 
 T = TypeVar("T")
 FORMATS: Final[dict[str, Format]] = {
@@ -168,12 +167,12 @@ def _add_pipeline_export(source: Source, manifests: list[Path], files: list[Path
     """An export of Data Pipeline or EMR."""
     if manifests[1:]:
         folders = ", ".join(str(each.parent) for each in manifests)[:1_000]
-        raise CommandError(printable(f"There are several exports of Data Pipeline; import one of {folders}."))
+        raise CommandError(f"There are several exports of Data Pipeline; import one of {folders}.")
     for entry in _read(manifests[0], msgspec.json.Decoder(_PipelineManifest).decode).entries:
         if (path := manifests[0].parent / PurePosixPath(entry.url).name).is_file():
             source.files.append((path, "DYNAMODB_JSON"))
         elif entry.mandatory:
-            raise CommandError(printable(f"The export is incomplete: {path} is missing."))
+            raise CommandError(f"The export is incomplete: {path} is missing.")
     for file in sorted(set(files) - {path for path, _ in source.files} - {manifests[0]}):
         if _is_schema(file, DUMP_SCHEMA):
             source.files.append((file, "DYNAMODB_JSON"))
@@ -196,9 +195,7 @@ def _exports(
     """The newest full export, and the incremental ones after it."""
     summaries = {folder: each for folder, each in summaries.items() if each.name == name} or summaries
     if len(tables := {each.table_arn: f"{folder} ({each.name})" for folder, each in summaries.items()}) > 1:
-        raise CommandError(
-            printable(f"{root} has exports of several tables; import one of {', '.join(tables.values())}.")
-        )
+        raise CommandError(f"{root} has exports of several tables; import one of {', '.join(tables.values())}.")
     base_folder, base = max(summaries.items(), key=lambda each: each[1].export_time)
     source, reached = Source(reporter, base.name, schema or _schema_in(base_folder, root)), base.export_time
     for path in dict.fromkeys(folder / SCHEMA_FILE for folder in (base_folder, root)):
@@ -242,9 +239,7 @@ def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -
     entries, kind = _read(manifest, data_files), summary.output_format
     listed = sum(entry.item_count for entry in entries)
     if summary.item_count is not None and listed < summary.item_count:
-        raise CommandError(
-            printable(f"The export is incomplete: {manifest} lists {listed} of its {summary.item_count} items.")
-        )
+        raise CommandError(f"The export is incomplete: {manifest} lists {listed} of its {summary.item_count} items.")
     for entry in entries:
         path = data / PurePosixPath(entry.key).name
         source.counts[path] = source.counts[path.with_suffix("")] = entry.item_count
@@ -257,7 +252,7 @@ def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -
         elif (unpacked := path.with_suffix("")).is_file():
             source.files.append((unpacked, kind))
         elif entry.item_count:
-            raise CommandError(printable(f"The export is incomplete: {path} is missing."))
+            raise CommandError(f"The export is incomplete: {path} is missing.")
 
 
 def _read(path: Path, decode: Callable[[bytes], T]) -> T:

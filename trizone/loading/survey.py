@@ -19,7 +19,6 @@ from trizone.loading.options import ImportOptions
 from trizone.loading.reading import content_of, file_rows
 from trizone.loading.schema import checked_schema, read_schema, schema_with_keys
 from trizone.loading.sources import Source, natural_order
-from trizone.local.terminal import printable
 
 SAMPLE_ROWS: Final = 100
 SAMPLE_NAMES: Final = 10_000
@@ -112,11 +111,11 @@ class FileSurvey:
         if len(tables) == 1:
             if not chosen and self._given_name not in ("", home):
                 problem = f"{self._source.schema} defines {self._given_name}, but the files name {home}"
-                raise CommandError(printable(f"{problem}; give --name the table to fill."))
+                raise CommandError(f"{problem}; give --name the table to fill.")
             return dict.fromkeys([home, ""], self._target(chosen or home, tables[home], self._given, is_only=True))
         if chosen and chosen not in tables:
             names = ", ".join(tables)[:500]
-            raise CommandError(printable(f"The files have the tables {names}; give --name one of them, or omit it."))
+            raise CommandError(f"The files have the tables {names}; give --name one of them, or omit it.")
         owner = chosen if chosen and self._given_name not in tables else self._default
         targets = {
             name: self._target(name, found, self._given if name == owner else None, is_only=bool(chosen))
@@ -174,7 +173,7 @@ class FileSurvey:
         unnamed = definition | {"TableName": ""}  # --name may replace a name that is not valid
         found, schema = self.tables[name], checked_schema(unnamed, f"{path} ({name})" if name else str(path))
         if found.definition is not None and found.definition.table != schema.table:
-            raise CommandError(printable(f"{path} defines the table {name} differently than another file; import one."))
+            raise CommandError(f"{path} defines the table {name} differently than another file; import one.")
         found.definition = replace(schema, ttl_attribute=schema.ttl_attribute or schema.specified_ttl)
         if is_alone:
             self._defined_in[path.parent].append(name)
@@ -198,7 +197,7 @@ class FileSurvey:
             existing = existing_schema(self._client, name, given, append=self._options.append)
         except CommandError:
             if self._first_error and not found.types:  # another --name would not help
-                raise CommandError(printable(f"{self._first_error}.")) from None
+                raise CommandError(f"{self._first_error}.") from None
             raise
         if existing and given:
             check_key_types(name, existing, given, [key for key, kind in self._wanted.items() if not kind])
@@ -208,15 +207,13 @@ class FileSurvey:
         if schema := existing or given:
             return TableToFill(name, schema, existing is not None, found)
         if self._first_error and not found.types:
-            raise CommandError(printable(f"{self._first_error}."))
+            raise CommandError(f"{self._first_error}.")
         if self._first_error:
             self._source.reporter.warn(self._first_error)
         names, whose = ", ".join(found.types)[:500] or "none", "the table's key" if is_only else f"the key of {name}"
         raise MissingKeyError(
-            printable(
-                f"The files do not name {whose}; add --key NAME and perhaps --sort-key NAME, or --schema with "
-                f"the output of aws dynamodb describe-table. Attributes: {names}."
-            )
+            f"The files do not name {whose}; add --key NAME and perhaps --sort-key NAME, or --schema with "
+            f"the output of aws dynamodb describe-table. Attributes: {names}."
         )
 
     def _keyed(self, name: str, found: TableInFiles, defined: TableSpec | None) -> TableSpec:

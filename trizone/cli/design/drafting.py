@@ -24,6 +24,7 @@ from trizone.design.model import DesignError
 from trizone.dynamo.definition.members import used_attributes
 from trizone.dynamo.table import Table
 from trizone.errors import CommandError
+from trizone.local.progress import warn
 from trizone.local.terminal import counted, printable
 
 
@@ -33,7 +34,7 @@ def init(arguments: argparse.Namespace) -> int:
     if output and os.path.lexists(output) and not arguments.force:
         raise _exists(output)
     if output and arguments.source and os.path.realpath(output) == os.path.realpath(arguments.source):
-        raise CommandError(printable(f"{output} is the source; name another file."))
+        raise CommandError(f"{output} is the source; name another file.")
     tables, is_incomplete = _tables(arguments)
     if len(tables) > TABLES_MAX:
         raise CommandError(f"A design may have {TABLES_MAX} tables, and these are {len(tables)}.")
@@ -42,9 +43,9 @@ def init(arguments: argparse.Namespace) -> int:
     try:
         draft = Draft([replace(each, table=_without_vector_indexes(each.table)) for each in tables])
     except DesignError as error:
-        raise CommandError(printable(f"{'.'.join(map(str, error.path[:2]))}: {error}".removeprefix(": "))) from None
+        raise CommandError(f"{'.'.join(map(str, error.path[:2]))}: {error}".removeprefix(": ")) from None
     for note in draft.notes:
-        _warn(note)
+        warn(note)
     if len(content := draft.text.encode()) > FILE_BYTES_MAX:
         raise CommandError(f"The design would exceed {FILE_BYTES_MAX >> 20} MB; take fewer tables at once.")
     if output is None:
@@ -59,7 +60,7 @@ def init(arguments: argparse.Namespace) -> int:
 def _tables(arguments: argparse.Namespace) -> tuple[list[TableSource], bool]:
     if arguments.source:
         options = arguments.name, dict(arguments.parameter), arguments.stage, arguments.cdk_stack
-        source = FileSource(StackSource(arguments.source, *options), _warn)
+        source = FileSource(StackSource(arguments.source, *options), warn)
         return source.tables(), source.incomplete
     if arguments.name or arguments.parameter or arguments.stage or arguments.cdk_stack:
         raise CommandError("--name, --parameter, --stage and --cdk-stack are for a template, not for --table.")
@@ -69,7 +70,7 @@ def _tables(arguments: argparse.Namespace) -> tuple[list[TableSource], bool]:
 
 def _without_vector_indexes(table: Table) -> Table:
     for index in table.vector_indexes:
-        _warn(f"The vector index {index.name} of {table.name} is left out, because a design has none.")
+        warn(f"The vector index {index.name} of {table.name} is left out, because a design has none.")
     used = used_attributes(rest := table.with_derived(table.global_indexes))
     types = {name: kind for name, kind in table.attribute_types.items() if name in used}
     return msgspec.structs.replace(rest, attribute_types=types) if table.vector_indexes else table
@@ -85,7 +86,7 @@ def _write(path: Path, content: bytes, *, replaces: bool) -> None:
     except FileExistsError:
         raise _exists(path) from None
     except OSError as error:
-        raise CommandError(printable(f"{path} cannot be written: {error.strerror}.")) from None
+        raise CommandError(f"{path} cannot be written: {error.strerror}.") from None
 
 
 def _replace(path: Path, content: bytes) -> None:
@@ -101,8 +102,4 @@ def _replace(path: Path, content: bytes) -> None:
 
 
 def _exists(path: Path) -> CommandError:
-    return CommandError(printable(f"{path} exists; add --force to replace it."))
-
-
-def _warn(text: str) -> None:
-    print(printable(text), file=sys.stderr)
+    return CommandError(f"{path} exists; add --force to replace it.")

@@ -25,7 +25,6 @@ from trizone.formats.rows import FileRow, Findings
 from trizone.loading.options import ImportOptions
 from trizone.loading.reading import file_rows
 from trizone.loading.schema import checked_schema, schema_of
-from trizone.local.terminal import printable
 from trizone.router.jobs.bulk_writes import put_of
 from trizone.router.stacks.model import Definition, PropertyError
 from trizone.router.stacks.table_definition import define_global_table, define_table, ttl_attribute
@@ -58,11 +57,11 @@ class FileSource:
         try:
             found = self._from_model() if self._is_model() else list(self._from_template())
         except OSError as error:
-            raise CommandError(printable(f"{error.filename or self._path} cannot be read: {error.strerror}.")) from None
+            raise CommandError(f"{error.filename or self._path} cannot be read: {error.strerror}.") from None
         except TemplateError as error:
-            raise CommandError(printable(self._cause(error))) from None
+            raise CommandError(self._cause(error)) from None
         if not found:
-            raise CommandError(printable(f"{self._path} defines no table."))
+            raise CommandError(f"{self._path} defines no table.")
         return found
 
     def _cause(self, error: TemplateError) -> str:
@@ -81,16 +80,14 @@ class FileSource:
         if self._path.is_dir():
             return False
         if self._path.stat().st_size > SOURCE_BYTES_MAX or not self._path.is_file():
-            raise CommandError(
-                printable(f"{self._path} must be a regular file of at most {SOURCE_BYTES_MAX >> 20} MB.")
-            )
+            raise CommandError(f"{self._path} must be a regular file of at most {SOURCE_BYTES_MAX >> 20} MB.")
         content = self._content = self._path.read_bytes().replace(b"\0", b"")
         return b'"DataModel"' in content or bool(_DEFINITION.search(content) and not _TEMPLATE.search(content))
 
     def _from_model(self) -> list[TableSource]:
         source, findings, rows = self._source, Findings(), defaultdict[str, list[FileRow]](list)
         if source.name or source.parameters or source.stage or source.cdk_stack:
-            raise CommandError(printable(f"{self._path} is no template, so it takes no name, parameter or stage."))
+            raise CommandError(f"{self._path} is no template, so it takes no name, parameter or stage.")
         errors: list[FileRow] = []
         with self._path.open("rb") as file:
             for row in file_rows(file, "DYNAMODB_JSON", ImportOptions(), findings, (), {}):
@@ -99,7 +96,7 @@ class FileSource:
                 elif not row.error and not row.deleted and len(rows[row.table]) <= ITEMS_MAX:
                     rows[row.table].append(row)
         if errors and not findings.definitions:
-            raise CommandError(printable(f"{self._path}:{errors[0].line}: {errors[0].error[:500]}."))
+            raise CommandError(f"{self._path}:{errors[0].line}: {errors[0].error[:500]}.")
         for row in errors:
             self._skip(row.line, row.error)
         for line, text in findings.notes.values():
@@ -187,7 +184,7 @@ def live_table(client: RouterClient, name: str) -> TableSource:
         described = client.call("DescribeTable", TableName=name)
     except ApiError as error:
         if error.type == "ResourceNotFoundException":
-            raise CommandError(printable(f"There is no table {name}."), code=1) from None
+            raise CommandError(f"There is no table {name}.", code=1) from None
         raise
     count, size = (described["Table"].get(member, 0) for member in ("ItemCount", "TableSizeBytes"))
     table = _table(

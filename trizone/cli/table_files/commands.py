@@ -30,14 +30,13 @@ def add_file_commands(actions: argparse._SubParsersAction[Parser]) -> None:
     load.set_defaults(run=_import)
 
 
-def _export(arguments: argparse.Namespace) -> int:
+def _export(arguments: argparse.Namespace) -> None:
     from trizone.loading.exporting import export_table
 
     export_format: Final = "ION" if arguments.format == "ion" else "DYNAMODB_JSON"
     with connect(locate(arguments)).api() as client:
         result = export_table(client, arguments.name, arguments.folder, export_format, print_progress)
     print(printable(f"Exported {counted(result.items, 'item')} of {result.table} to {result.folder}"))
-    return 0
 
 
 def _import(arguments: argparse.Namespace) -> int:

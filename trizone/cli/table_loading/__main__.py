@@ -6,7 +6,8 @@ import signal
 import sys
 from pathlib import Path
 
-from trizone.client.router_client import ADVICE, UNSIGNED, client_error
+from trizone.client.dynamo_client import UNSIGNED
+from trizone.client.router_client import ADVICE, client_error
 from trizone.client.target import parse_endpoint
 from trizone.dynamo.errors import ApiError
 from trizone.errors import ClientError, CommandError

@@ -50,7 +50,7 @@ def _key(text: str) -> str:
     return text
 
 
-def _copy(arguments: argparse.Namespace) -> int:
+def _copy(arguments: argparse.Namespace) -> None:
     from trizone.client.identity import identity_for, is_local
     from trizone.loading.copy_source import CopySource
     from trizone.loading.copying import CopyOptions, copy_tables
@@ -65,4 +65,3 @@ def _copy(arguments: argparse.Namespace) -> int:
         )
         with closing(CopySource(endpoint, identity, units, print_progress)) as source:
             copy_tables(source, client, CopyOptions(arguments.tables, arguments.name, arguments.append), print_progress)
-    return 0
