@@ -175,7 +175,7 @@ class Cluster:
         return self._endpoint
 
     def endpoint_in(self, region: str) -> str:
-        """The endpoint of one of `regions`. Raises ValueError for another name."""
+        """Return the endpoint of one of `regions`. Raises ValueError for another name."""
         if region not in self.regions:
             raise ValueError(f"there is no region {region!r}; the regions are {', '.join(self.regions)}")
         if self._endpoint is None:
@@ -188,7 +188,7 @@ class Cluster:
         return self.faults_in(self.region)
 
     def faults_in(self, region: str) -> Faults:
-        """Injects faults into one of `regions`."""
+        """Return the object that injects faults into one of `regions`. Raises ValueError for another name."""
         return Faults(self.endpoint_in(region), self._credentials or ("any", "any"), region)
 
     @cached_property
@@ -208,13 +208,16 @@ class Cluster:
         return Dax(lambda use: self._on_loop(lambda: self._cache and use(self._cache)))
 
     def client(self, service: str = "dynamodb", *, region: str | None = None, config: Any = None) -> Any:
-        """A boto3 client, with botocore's `config`. Needs boto3, which Trizone itself does not install."""
+        """Return a boto3 client for `service`, in `region` or the cluster's first, with botocore's `config`.
+
+        It needs boto3, which Trizone itself does not install. Raises ValueError for a region that is not in `regions`.
+        """
         import boto3
 
         return boto3.client(service, config=config, **self._connection(region or self.region))
 
     def resource(self, *, region: str | None = None, config: Any = None) -> Any:
-        """A boto3 resource, for boto3's tables. Needs boto3, as `client` does."""
+        """Return a boto3 resource, for boto3's tables. It takes the same options as `client`, and needs boto3 too."""
         import boto3
 
         return boto3.resource("dynamodb", config=config, **self._connection(region or self.region))
@@ -355,7 +358,7 @@ class Cluster:
             raise
 
     def close(self) -> None:
-        """Stop it and remove its data."""
+        """Stop the cluster and remove its data."""
         self._reporting.close()
         self._endpoint = None
         if self._loop is not None and self._stop is not None:
@@ -398,7 +401,7 @@ class Cluster:
         return asyncio.run_coroutine_threadsafe(in_turn(), self._loop).result()
 
     def _main(self) -> None:
-        """The thread: everything runs and ends on its loop."""
+        """Run the cluster on this thread's loop, from its start to its end."""
         try:
             # Bound but not listening: it keeps the port for the router while `reset` replaces that.
             with contextlib.ExitStack() as sockets:
@@ -468,7 +471,7 @@ class Cluster:
 
 
 def _checked(settings: Mapping[str, Any], names: tuple[str, ...], kind: type) -> dict[str, Any]:
-    """Those of `names` that are set, checked against the settings class `kind`. Raises ValueError."""
+    """Return the settings among `names`, checked against the settings class `kind`. Raises ValueError."""
     checked = {}
     for name in settings.keys() & names:
         try:

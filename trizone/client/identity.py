@@ -27,7 +27,7 @@ _AWS_HOST = re.compile(
 
 
 def is_local(host: str) -> bool:
-    """Whether it names this machine, a container or a private address. It asks no name server."""
+    """Return whether the host is this machine, a container or a private address, without asking a name server."""
     try:
         return ipaddress.ip_address(host).is_private
     except ValueError:
@@ -35,7 +35,11 @@ def is_local(host: str) -> bool:
 
 
 def identity_for(source: Endpoint, region: str | None, key: str | None, profile: str | None, *, aws: bool) -> Identity:
-    """Unless asked, it looks up credentials only for DynamoDB itself over HTTPS. Raises CommandError."""
+    """Choose the credentials and region for an endpoint. Raises CommandError.
+
+    The AWS SDK looks them up if `aws` or `profile` asks for that, or for DynamoDB itself over HTTPS. Any other endpoint
+    gets `key`, the environment's key, or a dummy.
+    """
     in_host = _AWS_HOST.search(source.host.lower())
     region = region or (in_host[1] if in_host else os.environ.get("AWS_REGION"))
     if aws or profile or (in_host and source.scheme == "https" and not key):

@@ -16,7 +16,7 @@ _PLACES: Final = threading.Semaphore(JOBS_MAX)
 
 
 async def run_long_job(job: Callable[[], T]) -> T:
-    """The result of the blocking `job`. Raises ValueError, and does not start it, if too many are running."""
+    """Run the blocking `job` and return its result. Raises ValueError instead if too many are running."""
     if not _PLACES.acquire(blocking=False):
         raise ValueError(
             f"The console is already exporting, emptying or filling {JOBS_MAX} tables; try again when one is done."

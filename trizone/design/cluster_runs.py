@@ -28,7 +28,7 @@ _REPORT_IT: Final = "This is a fault in Trizone; please report it with the desig
 
 
 def client_of(endpoint: str, *, interactive: bool = False) -> RouterClient:
-    """For a temporary cluster. It ignores the user's credentials."""
+    """Return a client for a temporary cluster. It ignores the user's credentials."""
     return RouterClient(parse_endpoint(endpoint), {"AWS_ACCESS_KEY_ID": ""}, interactive=interactive)
 
 
@@ -54,7 +54,7 @@ def _batches(sample: Sample) -> Iterator[dict[str, Any]]:
 
 
 def checked_usage(client: RouterClient, prediction: Prediction) -> DesignUsage:
-    """The predicted usage, in which a pattern fails if the cluster disagrees. The tables must hold the sample."""
+    """Return the predicted usage, in which a pattern fails if the cluster disagrees. It must hold the sample."""
     usage, patterns = prediction.usage, prediction.sample.design.patterns
     pairs = list(zip(patterns, usage.patterns, strict=True))
     reads_first = sorted(pairs, key=lambda pair: pair[0].action != "read")  # so that they wait for no index
@@ -105,7 +105,7 @@ def _difference(actual: Units, expected: Units) -> str:
 
 
 def consumed(response: dict[str, Any]) -> Units:
-    """The units in a response for one table, without zeros."""
+    """Return the units in a response for one table, without zeros."""
     capacity = response["ConsumedCapacity"]
     capacity = capacity[0] if isinstance(capacity, list) else capacity
     parts = {TABLE: capacity["Table"]} if "Table" in capacity else {}
@@ -121,13 +121,13 @@ class ClusterPages:
         self._sample = sample
 
     def page(self, plan: AccessPlan, request: Comparisons, start: Any) -> ReadPage:
-        """A page of Query or Scan."""
+        """Read a page of Query or Scan."""
         response = self._client.call(plan.operation, **api_requests.page_request(plan, request, start), **_CAPACITY)
         items = self._known(plan, response["Items"])
         return ReadPage(items, response["ScannedCount"], consumed(response), response.get("LastEvaluatedKey"))
 
     def get(self, plan: AccessPlan, keys: list[Item]) -> ReadPage:
-        """Keys that a batch leaves unprocessed are asked for again."""
+        """Read items by their keys, and ask again for those that a batch leaves unprocessed."""
         items: list[Item | None] = []
         units = 0.0
         while keys:

@@ -14,7 +14,7 @@ from trizone.formats.streams import Decompressor, text_lines
 
 
 def read_rows(file: IO[bytes], options: ReadOptions, findings: Findings | None = None) -> Rows:
-    """The file's rows. Bad content gives rows with an error, never an exception.
+    """Yield the file's rows. Bad content gives rows with an error, never an exception.
 
     As on DynamoDB, a malformed row is the last of its file, unless the options are lenient.
     """
@@ -31,7 +31,7 @@ def read_rows(file: IO[bytes], options: ReadOptions, findings: Findings | None =
 
 
 def missing_library(file_format: str | None) -> str | None:
-    """What to install, if this process cannot read the format."""
+    """Say what to install, if this process cannot read the format."""
     if file_format == "ION" and not (find_spec("amazon") and find_spec("amazon.ion")):
         return "Ion imports need amazon-ion: install C and C++ compilers, then pip install it in Trizone's environment"
     if file_format == "XLSX" and not find_spec("openpyxl"):

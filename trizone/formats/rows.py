@@ -119,7 +119,7 @@ def error_row(line: int, error: Exception, *, malformed: bool = False, text: str
 def row_of(
     line: int, record: object, options: ReadOptions, convert: Callable[[Any], Any] = lambda item: item
 ) -> FileRow:
-    """The row for a record of an export. `convert` turns its attribute maps into DynamoDB JSON."""
+    """Return the row for a record of an export. `convert` turns its attribute maps into DynamoDB JSON."""
     if isinstance(record, dict):
         if len(record) == 1 and "Item" in record:
             return FileRow(line, convert(record["Item"]))
@@ -129,5 +129,5 @@ def row_of(
 
 
 def is_change(record: dict[str, Any]) -> bool:
-    """Whether this is a record of an incremental export."""
+    """Return whether this is a record of an incremental export."""
     return "Keys" in record and record.keys() - {"NewImage", "OldImage"} == {"Keys", "Metadata"}

@@ -26,7 +26,10 @@ _DAMAGE: Final = (tarfile.TarError, zipfile.BadZipFile, zlib.error, lzma.LZMAErr
 
 @contextmanager
 def unpacked(path: Path, warn: Callable[[str], None]) -> Iterator[Path]:
-    """A temporary folder with an archive's regular files, or any other path itself. Raises CommandError, OSError."""
+    """Yield a temporary folder with an archive's regular files, or any other path as it is.
+
+    Raises CommandError and OSError.
+    """
     if not ARCHIVE.fullmatch(path.name) or not path.is_file() or not _is_archive(path):
         yield path
         return
@@ -63,7 +66,7 @@ def _unpack(path: Path, folder: Path, warn: Callable[[str], None]) -> None:
 def _members(
     path: Path, warn: Callable[[str], None]
 ) -> Iterator[tuple[str, int, Callable[[], IO[bytes] | None] | None]]:
-    """Names, sizes, and how to open those that are regular files."""
+    """Yield each member's name, its size and, for a regular file, a function that opens it."""
     if path.suffix.lower() == ".zip":
         with zipfile.ZipFile(path) as archive:
             for entry in archive.infolist():

@@ -22,7 +22,7 @@ def file_rows(
     keys: tuple[str, ...],
     types: Mapping[str, ScalarType],
 ) -> Iterator[FileRow]:
-    """Without the empty rows. `types` are those of the table's key attributes."""
+    """Read a file's rows, without the empty ones. `types` are those of the table's key attributes."""
     numbers: dict[str, ScalarType] = dict.fromkeys(options.number, "N")
     how = ReadOptions(
         format=kind,
@@ -44,7 +44,7 @@ def file_rows(
 
 
 def content_of(path: Path) -> FileSignature:
-    """What the file's first bytes say about it. Raises OSError."""
+    """Recognise a file by its first bytes. Raises OSError."""
     with path.open("rb") as file:
         try:
             return signature_of(io.BufferedReader(Decompressor(file, compression_of(file.peek(4)))).read(START_BYTES))

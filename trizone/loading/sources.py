@@ -53,7 +53,7 @@ class Source:
 
 
 class _Summary(msgspec.Struct, rename="camel"):
-    """Its times are ISO 8601 in UTC, which sort as text."""
+    """An export's manifest-summary.json. Its times are ISO 8601 in UTC, which sort as text."""
 
     table_arn: str
     output_format: Format
@@ -80,7 +80,7 @@ class _PipelineManifest(msgspec.Struct):
 def find_source(
     path: Path, name: str | None, forced: Format | None, schema: Path | None, reporter: ImportReporter
 ) -> Source:
-    """The exports in a folder if it has any, otherwise its data files. Raises CommandError and OSError."""
+    """Choose a folder's exports if it has any, and otherwise its data files. Raises CommandError and OSError."""
     path.stat()
     if path.name in (SUMMARY, FILES) or _is_pipeline_manifest(path):
         path = path.parent
@@ -120,12 +120,12 @@ def find_source(
 
 
 def natural_order(path: Path) -> list[str]:
-    """A sort key that puts batch2 before batch10."""
+    """Return a sort key that puts batch2 before batch10."""
     return [re.sub("[0-9]+", lambda digits: digits[0].zfill(64), part) for part in path.parts]
 
 
 def _files_in(folder: Path) -> list[Path]:
-    """Without hidden files, Excel's lock files and the metadata in archives from macOS."""
+    """List the files below a folder, without hidden files, Excel's lock files and macOS's archive metadata."""
     files = []
     for path in sorted(folder.iterdir()):
         if not path.name.startswith((".", "~$", "__MACOSX")):
@@ -142,7 +142,7 @@ def _format_of(path: Path) -> Format | None:
 
 
 def _text_format_of(path: Path) -> Format | None:
-    """A workbook beside text files is often their original, so it is left out."""
+    """Return the format of a text file. A workbook beside text files is often their original, so it gets none."""
     return None if (kind := _format_of(path)) == "XLSX" else kind
 
 
@@ -164,7 +164,7 @@ def _is_pipeline_manifest(path: Path) -> bool:
 
 
 def _add_pipeline_export(source: Source, manifests: list[Path], files: list[Path]) -> None:
-    """An export of Data Pipeline or EMR."""
+    """Add the files of an export of Data Pipeline or EMR."""
     if manifests[1:]:
         folders = ", ".join(str(each.parent) for each in manifests)[:1_000]
         raise CommandError(f"There are several exports of Data Pipeline; import one of {folders}.")
@@ -192,7 +192,7 @@ def _is_schema(path: Path, name: str) -> bool:
 def _exports(
     root: Path, summaries: dict[Path, _Summary], name: str | None, schema: Path | None, reporter: ImportReporter
 ) -> Source:
-    """The newest full export, and the incremental ones after it."""
+    """Choose the newest full export, and the incremental ones after it."""
     summaries = {folder: each for folder, each in summaries.items() if each.name == name} or summaries
     if len(tables := {each.table_arn: f"{folder} ({each.name})" for folder, each in summaries.items()}) > 1:
         raise CommandError(f"{root} has exports of several tables; import one of {', '.join(tables.values())}.")
@@ -221,7 +221,10 @@ def _exports(
 
 
 def _add_unlisted(source: Source, data: Path) -> None:
-    """Copies and leftovers of exports are skipped. The user's own files come first, so they replace no exported row."""
+    """Add the user's own files from an export's folder, and skip copies and leftovers of exports.
+
+    The user's files come first, so that they replace no exported row.
+    """
     listed, source.files = source.files, []
     starts = {file.name[:NAME_LETTERS] for file, _ in listed}
     for file in sorted(set(_files_in(data)) - {file for file, _ in listed}):
@@ -235,7 +238,10 @@ def _add_unlisted(source: Source, data: Path) -> None:
 
 
 def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -> None:
-    """Only the last part of a key counts, because people download exports without their prefix."""
+    """Add and verify the files that a manifest lists.
+
+    Only the last part of an object's key counts, because people download exports without their prefix.
+    """
     entries, kind = _read(manifest, data_files), summary.output_format
     listed = sum(entry.item_count for entry in entries)
     if summary.item_count is not None and listed < summary.item_count:

@@ -59,7 +59,7 @@ class TableInFiles:
 
 @dataclass
 class TableToFill:
-    """A table to fill."""
+    """A table that the import writes to. `schema` is that of the existing table, or of the one to create."""
 
     name: str
     schema: TableSpec
@@ -68,10 +68,11 @@ class TableToFill:
 
 
 class FileSurvey:
-    """`tables` goes by the names in the files, and has "" for the rows without one. `homes` has the table of a file's
-    rows without a name. `keys` is the key that is known before any file is read, if any.
+    """Reads the start of each file to learn which tables the import defines and fills.
 
-    Only a file whose first rows name a table is read to its end. The methods raise CommandError, ApiError and OSError.
+    `tables` has them by their names in the files, with "" for the rows that name none. `homes` maps a file to the table
+    of such rows. `keys` is the key that is known before any file is read, if any. Only a file whose first rows name a
+    table is read to its end. The methods raise CommandError, ApiError and OSError.
     """
 
     def __init__(self, client: RouterClient, source: Source, options: ImportOptions) -> None:
@@ -101,7 +102,7 @@ class FileSurvey:
             source.files.sort(key=lambda each: natural_order(each[0]))
 
     def targets(self) -> dict[str, TableToFill | None]:
-        """For each of `tables`; None if --name chooses another. It checks that each table may be filled."""
+        """Choose and check the table to fill for each of `tables`. It is None if --name leaves that one out."""
         tables, chosen = dict(self.tables), self._options.name
         unnamed = tables.pop("", TableInFiles())
         home = min(tables, default=self._default)
@@ -129,7 +130,7 @@ class FileSurvey:
         return targets | ({"": targets[self._default]} if self._default in targets else {})
 
     def _warn_of_strays(self, paths: list[Path]) -> None:
-        """If one file has its table's name, a file with quite another name was probably meant for another table."""
+        """Warn of a file that goes into a table named after another file: it was probably meant for its own."""
         homes = {path: self.homes[path] or self._default for path in paths}
         named = {(path.parent, home) for path, home in homes.items() if path.name.partition(".")[0] == home}
         for path, home in homes.items():
@@ -145,7 +146,7 @@ class FileSurvey:
         return schema.keys.attributes if schema else ()
 
     def _read(self, path: Path, kind: Format) -> TableInFiles | None:
-        """Returns the rows that name no table; None if the file has only other things."""
+        """Survey one file, and return its rows that name no table, or None if it has only other things."""
         findings, unnamed, has_names = Findings(), TableInFiles(files={path}), False
         with path.open("rb") as file:
             for row in file_rows(file, kind, self._options, findings, self.keys, {}):
@@ -181,14 +182,14 @@ class FileSurvey:
             found.files.add(path)
 
     def _home(self, path: Path) -> str:
-        """The table that has the file's name, or the only one that a schema file beside it or above it defines."""
+        """Return the table with the file's name, or the only one that a schema file beside or above it defines."""
         for names in filter(None, map(self._defined_in.get, path.parents)):
             stem = path.name.partition(".")[0]
             return stem if stem in (*names, self._given_name) else names[0] if len(set(names)) == 1 else ""
         return ""
 
     def _target(self, name: str, found: TableInFiles, given: TableSpec | None, *, is_only: bool) -> TableToFill:
-        """Of several tables, --key applies to those that have no other schema."""
+        """Choose a table's schema. Among several tables, --key applies to those that have no other schema."""
         defined = found.definition or (self.tables[""].definition if is_only and "" in self.tables else None)
         given = given or defined
         if self._wanted and (is_only or not (given or described(self._client, name))):
@@ -217,7 +218,10 @@ class FileSurvey:
         )
 
     def _keyed(self, name: str, found: TableInFiles, defined: TableSpec | None) -> TableSpec:
-        """A key without a type gets that of the first rows. A definition with the same key keeps its indexes."""
+        """Return the schema that --key asks for.
+
+        A key without a type gets that of the first rows. A definition with the same key is kept, with its indexes.
+        """
         if defined is not None:
             keys, types = defined.keys.attributes, defined.attribute_types
             if keys[: len(self.keys)] == self.keys and all(

@@ -90,7 +90,7 @@ def _write(path: Path, content: bytes, *, replaces: bool) -> None:
 
 
 def _replace(path: Path, content: bytes) -> None:
-    """A failure or a crash leaves the old content."""
+    """Replace a file atomically: a failure or a crash leaves the old content."""
     path.open("ab").close()  # renaming would replace a read-only file too
     with tempfile.TemporaryDirectory(prefix=".trizone-", dir=path.parent) as folder:
         with (draft := Path(folder, path.name)).open("wb") as file:

@@ -45,7 +45,10 @@ _DESCRIPTION: Final = re.compile(rb'"(Table|TableDescription|TableName|Attribute
 
 
 class FileSource:
-    """`report` gets a line for each warning. It is `incomplete` if something in the file was skipped."""
+    """Reads the tables of a template, a NoSQL Workbench model or a schema file.
+
+    `report` gets a line for each warning. `incomplete` says that something in the file was skipped.
+    """
 
     def __init__(self, source: StackSource, report: Callable[[str], None]) -> None:
         self._source, self._path, self._report = source, source.path, report
@@ -53,7 +56,7 @@ class FileSource:
         self.incomplete = False
 
     def tables(self) -> list[TableSource]:
-        """At least one. Raises CommandError."""
+        """Return the file's tables, of which there is at least one. Raises CommandError."""
         try:
             found = self._from_model() if self._is_model() else list(self._from_template())
         except OSError as error:
@@ -65,7 +68,7 @@ class FileSource:
         return found
 
     def _cause(self, error: TemplateError) -> str:
-        """What is wrong with a file that was tried as a template, and may be none."""
+        """Say what is wrong with a file that was tried as a template, and may be none."""
         if _DESIGN.search(self._content):
             return f"{self._path} is a design file already; run trizone design check on it."
         if not isinstance(error, NotATemplateError):
@@ -130,7 +133,7 @@ class FileSource:
         self._report(f"{self._path}:{line}: {text[:500]}")
 
     def _from_template(self) -> Iterator[TableSource]:
-        """A table without a name gets its logical id."""
+        """Yield the template's tables. One without a name gets its logical id."""
         source = self._source
         options = LoadOptions(source.cdk_stack, source.stage, parameters=source.parameters, environment=os.environ)
         loaded = load(source.path, options)
@@ -153,7 +156,7 @@ class FileSource:
 
 
 def _definition(kind: str, properties: dict[str, Any], scope: StackScope) -> Definition:
-    """A global table may have no replica in the stack's region, which nobody has named here."""
+    """Define a table. A global table without a replica in the stack's region is defined as in its first region."""
     if kind == kinds.TABLE:
         return define_table(properties, {})
     replicas = properties.get("Replicas")
@@ -179,7 +182,7 @@ def _table(name: str, schema: TableSpec) -> Table:
 
 
 def live_table(client: RouterClient, name: str) -> TableSource:
-    """Raises CommandError and ApiError."""
+    """Read a table's schema and a sample of its items from a cluster. Raises CommandError and ApiError."""
     try:
         described = client.call("DescribeTable", TableName=name)
     except ApiError as error:
@@ -201,7 +204,10 @@ def _start(client: RouterClient, table: Table, wanted: int, **segment: int) -> l
 
 
 def _spread_sample(client: RouterClient, table: Table, wanted: int) -> Iterator[Item]:
-    """The start of each segment. Where that ends inside its first item collection, half comes from the other end."""
+    """Yield the first items of each segment.
+
+    Where those all lie in one item collection, half of them come from its other end instead.
+    """
     share = wanted // SEGMENTS
     for segment in range(SEGMENTS):
         items, name = _start(client, table, share, Segment=segment, TotalSegments=SEGMENTS), table.keys.hash[0]

@@ -94,7 +94,7 @@ class _RowSource:
 
 
 def workbook_rows(file: IO[bytes], options: ReadOptions, findings: Findings) -> Rows:
-    """The rows below the header. A line is the number of a row. Raises FileError."""
+    """Yield the rows below the header. A row's `line` is its number in the sheet. Raises FileError."""
     try:
         archive = _Archive(file)
         if sum(entry.file_size for entry in archive.infolist()) > UNPACKED_BYTES_MAX:
@@ -125,7 +125,7 @@ def workbook_rows(file: IO[bytes], options: ReadOptions, findings: Findings) -> 
 def _chosen_sheet(
     new_sheet: Callable[[], _Sheet], sheets: dict[str, _SheetPart], options: ReadOptions, findings: Findings
 ) -> Iterator[Record]:
-    """The records from the header on, of the named sheet or of the first visible one that has the keys."""
+    """Return the records from the header on, of the named sheet or of the first visible one that has the keys."""
     titles = ", ".join(map(repr, sheets))[:500]
     advice = f"; choose one of the sheets {titles} with --sheet" if len(sheets) > 1 or options.sheet else ""
     wanted = options.sheet.casefold()
@@ -154,7 +154,7 @@ def _chosen_sheet(
 
 
 def _from_header(records: Iterator[Record], options: ReadOptions) -> tuple[Iterator[Record] | None, bool, str]:
-    """The records from the header on, if there is one; whether it may be none; and otherwise what is wrong."""
+    """Find the header, and return the records from it on, whether it is doubtful, and an error if there is none."""
     start = list(islice(filter(None, records), HEADER_LINES_MAX))
     cells = {at: record[1] for at, record in enumerate(start) if isinstance(record, tuple)}
     found = (at for exactly in (True, False) for at in cells if has_keys(cells[at], options.keys, exactly=exactly))
@@ -165,7 +165,7 @@ def _from_header(records: Iterator[Record], options: ReadOptions) -> tuple[Itera
 
 
 def _code_shape(number_format: str) -> list[str]:
-    """The digits and literals of a format for postcodes or other codes, such as 00000-0000; empty for any other."""
+    """Return the digits and literals of a format for codes, such as 00000-0000, or none for any other format."""
     shape = _CODE_PART.findall(number_format[:100])
     return shape if "".join(shape) == number_format and shape.count("0") > 1 else []
 
@@ -232,7 +232,7 @@ class _Sheet:
         return (line, cells) if "".join(cells).strip() else None
 
     def _text(self, line: int, cell: dict[str, Any], element: Element) -> str:
-        """Raises ValueError."""
+        """Return a cell's value as text. Raises ValueError for an error or a formula without a result."""
         value, is_formula = cell["value"], element.find(parts.FORMULA_TAG) is not None
         if cell["data_type"] == "e":
             raise ValueError(f"has the error {value}")
