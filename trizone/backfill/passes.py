@@ -16,14 +16,13 @@ from typing import Final, TypeAlias
 
 from trizone.backfill.checkpoint import BackfillCheckpoint, ItemOutcome
 from trizone.backfill.paced_table import PacedTable
-from trizone.backfill.pacing import page_limit
-from trizone.client.endpoint_client import PAGE_ITEMS_MAX, page_units, rough_size
+from trizone.client.endpoint_client import PAGE_ITEMS_MAX
 from trizone.dynamo.keys import key_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item
 
-TICK_S: Final = 1.0
-STOP_S: Final = 3.0
+TICK_INTERVAL_S: Final = 1.0
+STOP_TIMEOUT_S: Final = 3.0
 """How long a pass that is stopped waits for the requests under way."""
 Write: TypeAlias = Callable[[], ItemOutcome]
 Visit: TypeAlias = Callable[[Item], ItemOutcome | Write]
@@ -38,13 +37,13 @@ class BackfillStop(threading.Event):
     """Set when all threads must end."""
 
     def sleep(self, seconds: float) -> None:
-        """Raises BackfillStoppedError."""
+        """Wait, and raise BackfillStoppedError as soon as the backfill is stopped."""
         if self.wait(seconds) if seconds else self.is_set():
             raise BackfillStoppedError
 
 
 class TablePass:
-    """It advances the checkpoint. `record` sees each outcome first, and may raise. Both happen under `lock`."""
+    """Advances the checkpoint by each outcome, after passing it to `record`, which may raise. Both hold `lock`."""
 
     def __init__(
         self,
@@ -92,13 +91,13 @@ class TablePass:
         try:
             for thread in (*scanners, *(threading.Thread(target=write, daemon=True) for _ in range(writers))):
                 thread.start()
-            while not self._stop.is_set() and not _joined(scanners, TICK_S):
+            while not self._stop.is_set() and not _joined(scanners, TICK_INTERVAL_S):
                 tick()
         except BaseException:
             self._stop.set()
             raise
         finally:
-            _joined(scanners, STOP_S)
+            _joined(scanners, STOP_TIMEOUT_S)
             for _ in range(writers):
                 writes.put(None)
         if self._errors:
@@ -111,12 +110,9 @@ class TablePass:
 
     def _scan(self, segment: int, submit: Callable[[Item], ItemOutcome | Future[ItemOutcome]], items_max: int) -> None:
         cursor, segments = self._checkpoint.segments[segment], len(self._checkpoint.segments)
-        limit, units = 1, 1.0
-        while not cursor.done:
-            page = self._table.scan(segment, segments, cursor.after, limit, units)
-            began, items = time.monotonic(), page["Items"]
+        for page in () if cursor.done else self._table.pages(segment, segments, cursor.after, items_max):
             pending: deque[tuple[Item, ItemOutcome | Future[ItemOutcome]]] = deque()
-            for item in items:
+            for item in page["Items"]:
                 if self._stop.is_set():
                     break
                 pending.append((key_of(self._schema, item), submit(item)))
@@ -128,10 +124,6 @@ class TablePass:
             with self.lock:
                 cursor.after = page.get("LastEvaluatedKey") or None
                 cursor.done = cursor.after is None
-            if items:
-                size, seconds = sum(map(rough_size, items)), time.monotonic() - began
-                limit = min(items_max, page_limit(len(items), size, seconds, self._table.reads.rate / segments))
-                units = page_units(page)
 
     def _finish(self, segment: int, key: Item, result: ItemOutcome | Future[ItemOutcome]) -> None:
         outcome = result if isinstance(result, ItemOutcome) else result.result()

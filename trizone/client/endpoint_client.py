@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import random
 from collections.abc import Callable, Collection, Mapping
 from itertools import count
 from typing import Any, Final
@@ -108,11 +107,6 @@ class EndpointClient(DynamoClient):
     def _try(self, service: str, method: str, path: str, headers: dict[str, str], body: bytes) -> bytes:
         self.variables = self.identity()
         return super()._try(service, method, path, headers, body)
-
-
-def retry_pause_s(attempt: int) -> float:
-    """It doubles with each attempt, and has jitter."""
-    return min(DELAY_MAX_S, 0.05 * 2.0 ** min(attempt, 10)) * random.uniform(0.6, 1)
 
 
 def reported_units(answer: dict[str, Any]) -> float:

@@ -23,6 +23,7 @@ from tests.support.samples.backfills import CENTS, in_cents, numbers_in, priced_
 from tests.support.throttled import error_of, units
 from trizone import Cluster
 from trizone.__main__ import main
+from trizone.dynamo.backoff import Backoff
 
 
 @pytest.fixture(autouse=True)
@@ -133,7 +134,7 @@ def test_writes_between_the_read_and_the_write_survive(client, backfill, capsys)
 
 
 def test_an_item_that_never_rests_fails(client, backfill, capsys, monkeypatch):
-    monkeypatch.setattr("trizone.backfill.paced_table.retry_pause_s", lambda _: 0)
+    monkeypatch.setattr("trizone.backfill.paced_table.CONFLICT_BACKOFF", Backoff(0, 0))
     table = priced_table(client, 1)
     assert backfill(table, before=lambda item: put(client, table, 0, price=item["price"] + 1)) == 1
     assert "Each of 8 attempts" in capsys.readouterr().err

@@ -26,11 +26,12 @@ from trizone.backfill.checkpoint import (
     encode_checkpoint,
 )
 from trizone.backfill.functions import FunctionTransform
-from trizone.backfill.pacing import UnitBucket, page_limit
 from trizone.backfill.plain_items import plain_item, typed_item
 from trizone.backfill.templates import TemplateTransform
 from trizone.cli.backfill.report import estimate_lines
 from trizone.client import endpoint_client as client
+from trizone.client.paced_scan import UnitBucket, page_limit
+from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.errors import unavailable
 from trizone.dynamo.table import Index, KeySchema, Table
 from trizone.errors import CommandError
@@ -304,7 +305,7 @@ def test_no_wait_for_units_lies_between_a_second_read_and_its_write(monkeypatch,
 
     waits, planner = [], ChangePlanner(TABLE, TemplateTransform(["x={a}"]), allow_removal=False)
     monkeypatch.setattr(paced_table, "time", SimpleNamespace(monotonic=lambda: sum(waits)))
-    monkeypatch.setattr(paced_table, "retry_pause_s", lambda _: 0)
+    monkeypatch.setattr(paced_table, "CONFLICT_BACKOFF", Backoff(0, 0))
     change = planner.plan(stored() | {"a": {"N": "-1"}})
     table = paced_table.PacedTable(SimpleNamespace(call=call), "shop", 10, 10, waits.append)
     assert table.write(change, planner).verdict == verdict
