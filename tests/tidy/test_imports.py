@@ -40,8 +40,8 @@ LAYERS = {
     "triggers stacks apis admin faults",
     "storagenode": "log storage state vectors capacity space replicas snapshots splits upkeep feeds serving",
     "autoadmin": "catalog consensus plans admission archive calls splits",
-    "trizone": "local container client loading backfill backup cache handlers launcher suites single_process scenario "
-    "design console cli",
+    "trizone": "local container client loading backup cache handlers launcher suites single_process scenario "
+    "design backfill console cli",
 }
 
 # Libraries that may be named in these files only.

@@ -57,13 +57,13 @@ class GuardedChange(NamedTuple):
     units: float
 
     def shows_in(self, item: Item) -> bool:
-        """Whether the item has all the new values."""
+        """Return whether the item has all the new values."""
         item = _canonical(item)
         return all(item.get(name) == self.new.get(name) for name in self.names)
 
 
 class ChangePlanner:
-    """Its methods take an item as the endpoint sent it, and raise what a `Transform` does."""
+    """Turns a transform into safe writes. Its methods take an item as sent, and raise what a `Transform` does."""
 
     def __init__(self, table: Table, transform: Transform, *, allow_removal: bool) -> None:
         self.table = table
@@ -71,12 +71,12 @@ class ChangePlanner:
         self._projections = [IndexProjection(table, index) for index in table.local_indexes + table.global_indexes]
 
     def needs_change(self, item: Item) -> bool:
-        """Whether the transform would change it."""
+        """Return whether the transform would change the item."""
         old = _canonical(item)
         return (proposed := self._transform(old)) is not None and proposed.item != old
 
     def plan(self, item: Item) -> GuardedChange | None:
-        """None if the item stays as it is. Raises UnsafeTransformError too."""
+        """Return the item's change, or None if it stays as it is. Raises UnsafeTransformError too."""
         old = _canonical(item)
         if (proposed := self._transform(old)) is None or (new := proposed.item) == old:
             return None
@@ -122,7 +122,7 @@ class ChangePlanner:
 
 
 def key_text(key: Item) -> str:
-    """As the AWS CLI takes it."""
+    """Format a key as the AWS CLI takes it."""
     return orjson.dumps(key).decode()
 
 
@@ -134,7 +134,7 @@ def _canonical(item: Item) -> Item:
 
 
 def _request(table: Table, old: Item, new: Item, names: list[str], reads: Collection[str]) -> dict[str, Any]:
-    """The condition covers the written attributes, so the request can be sent twice and is applied once."""
+    """Build the UpdateItem. Its condition covers the written attributes, so it is applied once even if sent twice."""
     guarded = sorted({*names, *reads} - set(table.keys.attributes))
     terms, sets, removals, values = ["attribute_exists(#k)"], [], [], {}
     for at, name in enumerate(guarded):

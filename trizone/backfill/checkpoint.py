@@ -18,10 +18,16 @@ from trizone.dynamo.values import Item
 FORMAT: Final = 1
 Verdict: TypeAlias = Literal["changed", "unchanged", "lacking", "deleted", "failed", "remaining", "late", "checked"]
 """The final pass gives the last three. A late item fails there, after a first pass without failures."""
+_WORDS: Final[dict[Verdict, str]] = {
+    "unchanged": "left as they are",
+    "lacking": "left for lack of an attribute",
+    "deleted": "deleted meanwhile",
+    "failed": "failed",
+}
 
 
 class ItemOutcome(NamedTuple):
-    """A finished item. `units` are write units. Only a dry run keeps the `change`."""
+    """A finished item. `units` are write units. `change` is only set while it is planned and not written."""
 
     verdict: Verdict
     units: float = 0.0
@@ -39,7 +45,7 @@ class BackfillSubject(msgspec.Struct, frozen=True):
     transform: str
 
     def difference(self, other: BackfillSubject) -> str:
-        """What this one is for and the other is not; empty if they are equal."""
+        """Say what this one is for and the other is not, or return "" if they are equal."""
         if (self.endpoint, self.region, self.table) != (other.endpoint, other.region, other.table):
             return f"the table {self.table} at {self.endpoint} in {self.region}"
         if self.table_id != other.table_id:
@@ -65,7 +71,7 @@ class BackfillCheckpoint(msgspec.Struct):
     failed_bytes: int = 0
 
     def count(self, *verdicts: Verdict) -> int:
-        """The items with any of the verdicts."""
+        """Count the items with any of the verdicts."""
         return sum(self.counts.get(each, 0) for each in verdicts)
 
     @property
@@ -73,8 +79,18 @@ class BackfillCheckpoint(msgspec.Struct):
         """The items that the current pass has finished."""
         return self.count("remaining", "late", "checked") if self.counting else sum(self.counts.values())
 
+    @property
+    def is_done(self) -> bool:
+        """Whether the current pass has finished all segments."""
+        return all(each.done for each in self.segments)
+
+    def summary(self, changed: str = "changed") -> str:
+        """Return the counts of the first pass, such as "12 changed, 1 failed"."""
+        others = (f", {self.count(each):,} {words}" for each, words in _WORDS.items() if self.count(each))
+        return f"{self.count('changed'):,} {changed}{''.join(others)}"
+
     def advance(self, segment: int, key: Item, outcome: ItemOutcome) -> None:
-        """The next item of the segment is finished."""
+        """Count the segment's next item as finished."""
         self.segments[segment].after = key
         self.counts[outcome.verdict] = self.count(outcome.verdict) + 1
         self.write_units += outcome.units
@@ -85,13 +101,13 @@ class BackfillCheckpoint(msgspec.Struct):
 
 
 def encode_checkpoint(checkpoint: BackfillCheckpoint) -> dict[str, Any]:
-    """The file's content, which later changes of the checkpoint do not affect."""
+    """Return the file's content, which later changes of the checkpoint do not affect."""
     content = msgspec.to_builtins(checkpoint)
     return {"format": FORMAT, "crc32": _checksum(content), "checkpoint": content}
 
 
 def decode_checkpoint(data: bytes) -> BackfillCheckpoint:
-    """Raises ValueError with the end of a sentence about the file."""
+    """Parse and verify the file's content. Raises ValueError with the end of a sentence about the file."""
     try:
         match msgspec.json.decode(decode_text(data)):
             case {"format": int(version), "checkpoint": _} if version > FORMAT:
@@ -106,7 +122,7 @@ def decode_checkpoint(data: bytes) -> BackfillCheckpoint:
 
 
 def is_other_file(data: bytes) -> bool:
-    """Whether it is no checkpoint, not even a damaged one."""
+    """Return whether the content is no checkpoint, not even a damaged one."""
     return bool(data.strip(b"\0")) and b'"crc32"' not in data.replace(b"\0", b"")
 
 

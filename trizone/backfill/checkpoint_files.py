@@ -41,7 +41,7 @@ class CheckpointFiles:
                 ) from None
 
     def load(self, fresh: BackfillCheckpoint, *, restart: bool) -> BackfillCheckpoint:
-        """The saved checkpoint of the same subject, or else `fresh`."""
+        """Return the saved checkpoint of the same subject, or else `fresh`."""
         with self._reporting():
             if not self.path.exists():
                 return fresh
@@ -65,12 +65,12 @@ class CheckpointFiles:
             return saved
 
     def drop_failures_after(self, size: int) -> None:
-        """The items behind the checkpoint will be seen again."""
+        """Cut the list to `size` bytes, because the items beyond the checkpoint will be seen again."""
         with self._reporting():
             self._failed.truncate(size)
 
     def add_failure(self, key: Item, error: str) -> int:
-        """Returns the bytes that it added."""
+        """Append an item to the list, and return the number of bytes added."""
         rest = line = json.dumps({"Key": key, "Error": error}).encode() + b"\n"
         with self._reporting():
             while rest:
@@ -78,7 +78,7 @@ class CheckpointFiles:
         return len(line)
 
     def first_failures(self, count: int) -> list[tuple[Item, str]]:
-        """Their keys and errors."""
+        """Return the keys and errors of the first failed items."""
         with self._reporting(), self.failed_path.open("rb") as file:
             try:
                 return [(each["Key"], each["Error"]) for each in map(json.loads, islice(file, count))]
@@ -92,7 +92,7 @@ class CheckpointFiles:
             write_json(self.path, content)
 
     def finish(self) -> None:
-        """The next run starts from the first item."""
+        """Delete the checkpoint, so that the next run starts from the first item."""
         with self._reporting():
             self.path.unlink(missing_ok=True)
 

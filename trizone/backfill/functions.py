@@ -18,16 +18,16 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.number import DIGITS_MAX
 from trizone.dynamo.values import AttributeValue, Item, canonical_item, dump
 from trizone.errors import CommandError
-from trizone.local.progress import warn
+from trizone.local.progress import ProgressCallback, ProgressEvent, ignore_progress
 
 _MODULE = "trizone_transform"
 _LOOKS_MAX = 10_000
 
 
 class FunctionTransform:
-    """It makes one call at a time. The constructor runs the file, and raises CommandError."""
+    """Makes one call at a time. `definition` identifies it. The constructor runs the file, and raises CommandError."""
 
-    def __init__(self, place: str) -> None:
+    def __init__(self, place: str, on_progress: ProgressCallback = ignore_progress) -> None:
         file, _, self.name = place.rpartition(":")
         if not file or not self.name.isidentifier():
             raise CommandError(f"--transform {place!r} is not FILE.py:FUNCTION, such as tiers.py:add_tier.")
@@ -54,10 +54,11 @@ class FunctionTransform:
             raise CommandError(f"{file} has no function {self.name}.{suggestion(closest(self.name, known))}")
         if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
             raise CommandError(f"{self.name} must be a plain function, without async or yield.")
-        self._function, self._looks_left = function, _LOOKS_MAX
+        self._function, self._looks_left, self._on_progress = function, _LOOKS_MAX, on_progress
+        self.definition = [self.name, self.source]
 
     def __call__(self, item: Item) -> ProposedItem | None:
-        """See `Transform`."""
+        """Return what the user's function makes of the item, as a `Transform` does."""
         given = plain_item(item)
         with self._turn, decimal.localcontext(self._decimals):
             try:
@@ -72,12 +73,13 @@ class FunctionTransform:
             return ProposedItem(_stored(result), [name for name in given.reads if name and isinstance(name, str)])
 
     def _look_for_lost_change(self, given: TrackedItem, item: Item) -> None:
-        """A forgotten `return` would otherwise look like a finished backfill."""
+        """Warn if the function changed its argument: a forgotten `return` would look like a finished backfill."""
         if self._looks_left:
             self._looks_left -= 1
             if given != plain_item(item):
                 self._looks_left = 0
-                warn(f"{self.name} changed an item and returned None, which leaves it; return the item to write it.")
+                text = f"{self.name} changed an item and returned None, which leaves it; return the item to write it."
+                self._on_progress(ProgressEvent("warning", text))
 
     def _described(self, error: BaseException) -> str:
         lines = [each.lineno for each in traceback.extract_tb(error.__traceback__) if each.filename == str(self._path)]

@@ -13,9 +13,10 @@ from trizone.errors import CommandError
 
 
 class TemplateTransform:
-    """An item gets all the attributes or none. The constructor raises CommandError."""
+    """Gives an item all the attributes or none. `definition` identifies it. The constructor raises CommandError."""
 
     def __init__(self, assignments: Sequence[str]) -> None:
+        self.definition = sorted(assignments)
         self._templates: dict[str, ValueTemplate] = {}
         for assignment in assignments:
             name, equals, text = assignment.partition("=")
@@ -37,7 +38,7 @@ class TemplateTransform:
             )
 
     def __call__(self, item: Item) -> ProposedItem:
-        """See `Transform`."""
+        """Return the item with the attributes set, as a `Transform` does."""
         if not self.inputs <= item.keys():
             raise LackingInputError
         for template in self._templates.values():

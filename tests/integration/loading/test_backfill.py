@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 import threading
+from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from pathlib import Path
 from types import SimpleNamespace
@@ -23,6 +24,12 @@ from tests.support.samples.backfills import CENTS, in_cents, numbers_in, priced_
 from tests.support.throttled import error_of, units
 from trizone import Cluster
 from trizone.__main__ import main
+from trizone.backfill.passes import BackfillStop
+from trizone.backfill.run import READS, Backfill, BackfillOptions
+from trizone.backfill.templates import TemplateTransform
+from trizone.client.endpoint_client import EndpointClient
+from trizone.client.identity import identity_for
+from trizone.client.target import parse_endpoint
 from trizone.dynamo.backoff import Backoff
 
 
@@ -117,6 +124,24 @@ def test_a_dry_run_writes_nothing_and_predicts_the_units(client, backfill, capsy
     assert backfill(table) == 0
     assert "60 changed; 180 write units" in capsys.readouterr().out
     assert numbers_in(client, table) == in_cents(60)
+
+
+def test_the_engine_prints_nothing_and_returns_its_counts(cluster, client, capsys):
+    table, events = priced_table(client, 3), []
+    client.put_item(TableName=table, Item=key(3) | {"price": {"L": []}})
+
+    def engine():
+        endpoint, stop = parse_endpoint(cluster.endpoint), BackfillStop()
+        access = (endpoint, identity_for(endpoint, None, None, None, aws=False), (*READS, "UpdateItem"), stop.sleep)
+        own = held.enter_context(closing(EndpointClient(*access, signing_advice="", throttling_advice="")))
+        return Backfill(own, stop, TemplateTransform(["a=${price}"]), BackfillOptions(table, 999, 999), events.append)
+
+    with ExitStack() as held:
+        planned, result = engine().dry_run(), engine().run()
+    assert (planned.estimate.changes, len(planned.examples)) == (3, 4)
+    assert (result.checkpoint.count("changed"), result.remaining, result.failed) == (3, 1, 1)
+    assert [each.text[:7] for each in events if each.kind == "warning"] == ["Failed:", table[:7]]
+    assert capsys.readouterr() == ("", "")
 
 
 def test_writes_between_the_read_and_the_write_survive(client, backfill, capsys):

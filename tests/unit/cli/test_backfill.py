@@ -25,16 +25,19 @@ from trizone.backfill.checkpoint import (
     decode_checkpoint,
     encode_checkpoint,
 )
+from trizone.backfill.estimate import estimate
 from trizone.backfill.functions import FunctionTransform
 from trizone.backfill.plain_items import plain_item, typed_item
+from trizone.backfill.run import BackfillOptions
 from trizone.backfill.templates import TemplateTransform
-from trizone.cli.backfill.report import estimate_lines
+from trizone.cli.backfill.run import estimate_lines
 from trizone.client import endpoint_client as client
 from trizone.client.paced_scan import UnitBucket, page_limit
 from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.errors import unavailable
 from trizone.dynamo.table import Index, KeySchema, Table
 from trizone.errors import CommandError
+from trizone.local.progress import print_progress
 
 KEY = {"id": {"S": "k"}}
 ITEM = KEY | {"a": {"N": "1"}, "b": {"M": {"list": {"L": []}}}}
@@ -53,9 +56,8 @@ def plan(tmp_path, monkeypatch):
     def planned(function, item=ITEM, *, allow_removal=False):
         monkeypatch.setitem(sys.modules, "given", SimpleNamespace(convert=function))
         (tmp_path / "t.py").write_text("from given import convert")
-        return ChangePlanner(TABLE, FunctionTransform(f"{tmp_path}/t.py:convert"), allow_removal=allow_removal).plan(
-            item
-        )
+        transform = FunctionTransform(f"{tmp_path}/t.py:convert", print_progress)
+        return ChangePlanner(TABLE, transform, allow_removal=allow_removal).plan(item)
 
     return planned
 
@@ -334,7 +336,11 @@ def test_a_checkpoint_is_read_back_and_any_damage_is_noticed():
 
 def test_a_sample_is_extrapolated():
     sample = BackfillCheckpoint(SUBJECT, [SegmentCursor()], counts={"changed": 500, "unchanged": 500}, write_units=1e3)
-    text = "\n".join(estimate_lines(sample, 409_600, {"ItemCount": 10**7}, 1_000, 1_000))
+
+    def shown(items):
+        figures = estimate(sample, 409_600, {"ItemCount": items}, 1_000, 1_000)
+        return "\n".join(estimate_lines(sample, figures, BackfillOptions("shop", 1_000, 1_000)))
+
     for part in ("about 5,000,000 to change", "10,000,000 to write", "2,000,000 to read", "$6.50", "3.1 hours"):
-        assert part in text
-    assert "only the sample" in "\n".join(estimate_lines(sample, 409_600, {"ItemCount": 0}, 1_000, 1_000))
+        assert part in shown(10**7)
+    assert "only the sample" in shown(0)

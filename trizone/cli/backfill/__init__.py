@@ -1,1 +1,1 @@
-"""`trizone table backfill`: changes every item of a live table through the public API. Start at run.py."""
+"""`trizone table backfill`: its options in commands.py and its output in run.py. The engine is `trizone.backfill`."""

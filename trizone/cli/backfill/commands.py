@@ -12,7 +12,7 @@ SEGMENTS_MAX = 256
 
 
 def add_backfill_command(actions: argparse._SubParsersAction[Parser]) -> None:
-    """Add it to `trizone table`."""
+    """Add `backfill` to `trizone table`."""
     command = actions.add_parser("backfill", help="change the items of a table while its application runs")
     add, units = command.add_argument, number_between(1, 10**9)
     add("table", metavar="TABLE")
@@ -39,6 +39,6 @@ def add_backfill_command(actions: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _backfill(arguments: argparse.Namespace) -> int:
-    from trizone.backfill.run import backfill
+    from trizone.cli.backfill.run import backfill
 
     return backfill(arguments)
