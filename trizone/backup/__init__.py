@@ -1,1 +1,12 @@
-"""Backs up, verifies and restores a whole cluster."""
+"""Creates, lists, deletes, verifies and restores cluster backups, for the command line and the console.
+
+A cluster backup is one ordinary backup of each table, and a copy of the catalog with all settings and users. It lies in
+the archive, so these functions need a `ClusterClient` that has the cluster's settings, not only an endpoint.
+
+Start with `backup` (create, list, delete), `restore` and `verify`. `copies` finds the copies of catalogs in an archive,
+and `sources` chooses the moment to which a table is restored.
+
+- A backup exists once its copy of the catalog is written, which is the last step.
+- A restore checks everything before it changes anything, replaces no table or user, and continues when it is repeated.
+- Nothing here prints. Failures are a `CommandError` or `ClientError` with one plain sentence.
+"""

@@ -4,32 +4,34 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import sys
 import time
 from collections.abc import Collection
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from trizone.backup.copies import (
-    POLL_S,
+    POLL_INTERVAL_S,
     CatalogFile,
     checked_client,
     cluster_backups,
     find_entry,
     latest_states,
+    open_archive,
     own_root,
-    shown_time,
 )
+from trizone.client.cluster_client import ClusterClient
 from trizone.cluster.archive.catalog_copy import (
     LATEST,
     RETIRED_CATALOGS,
+    CatalogCopy,
     cluster_backup_key,
     copy_of,
     has_folder,
     read_catalog,
 )
 from trizone.cluster.archive.encoding import encode_document
-from trizone.cluster.archive.names import Retired, root_prefix
+from trizone.cluster.archive.names import CLUSTER_BACKUP, Retired, root_prefix
 from trizone.cluster.archive.records import BACKUPS, OWN, RESTORED_FROM, ROOTS, ArchiveRoot, Backup, new_root_name
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import AdminConnection
@@ -37,12 +39,54 @@ from trizone.cluster.objects.store import ObjectStore
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.local.terminal import counted, print_table, printable
 
 
-async def back_up_cluster(admin: AdminConnection, store: ObjectStore, name: str | None) -> None:
-    """Return once the archive holds everything. A failure deletes the tables' new backups. Raises CommandError."""
+class CreatedBackup(NamedTuple):
+    """A new backup's name, and the copy of the catalog that it holds."""
+
+    name: str
+    copy: CatalogCopy
+
+
+class DeletedBackup(NamedTuple):
+    """`copy` is None if it was damaged, so that its tables' backups stay. Another cluster's items stay too."""
+
+    copy: CatalogCopy | None
+    is_own: bool
+
+
+async def create_backup(client: ClusterClient, name: str | None = None) -> CreatedBackup:
+    """Back up all tables and users, and return once the archive holds everything.
+
+    The name defaults to the date and time. A failure deletes the tables' new backups.
+    """
     name = name or time.strftime("cluster-%Y%m%d-%H%M%S", time.gmtime())
+    _check_name(name)
+    with open_archive(client.router_settings) as store:
+        async with client.admin() as admin:
+            return CreatedBackup(name, await _create(admin, store, name))
+
+
+async def list_backups(client: ClusterClient) -> list[CatalogFile]:
+    """Return every cluster's backups and latest state in the archive, including those that cannot be read."""
+    with open_archive(client.router_settings) as store:
+        return await cluster_backups(store) + await latest_states(store)
+
+
+async def delete_backup(client: ClusterClient, name: str) -> DeletedBackup:
+    """Delete a backup, given as NAME or CLUSTER/NAME: its tables' backups and its copy of the catalog."""
+    _check_name(name.rpartition("/")[2])
+    with open_archive(client.router_settings) as store:
+        async with client.admin() as admin:
+            return await _delete(admin, store, name)
+
+
+def _check_name(name: str) -> None:
+    if not CLUSTER_BACKUP.fullmatch(name):
+        raise CommandError("A backup's name is a letter or digit, then 2 to 199 of a-z A-Z 0-9 _ . -")
+
+
+async def _create(admin: AdminConnection, store: ObjectStore, name: str) -> CatalogCopy:
     if name.startswith(LATEST):
         raise CommandError(f"Names that begin with {LATEST} are reserved for latest states; choose another.", code=1)
     client = await checked_client(admin, store)
@@ -66,40 +110,21 @@ async def back_up_cluster(admin: AdminConnection, store: ObjectStore, name: str 
         with contextlib.suppress(ApiError):
             await _delete_records(admin, keys.values())
         raise
-    print(f"The backup {name} holds {counted(len(copy.tables), 'table')} and {counted(len(copy.users), 'user')}.")
-    if any(user.keys for user in copy.users):
-        print("Keep the cluster's key file: it is not in the backup, and the users' secret keys need it.")
-    if any(table.encryption for table in copy.tables):
-        print("The tables are encrypted: a restore needs their keys, which are not in the backup.")
+    return copy
 
 
 async def _available(admin: AdminConnection, keys: Collection[str]) -> dict[str, Backup]:
-    """All finished backups, once they include these."""
+    """Wait until these backups of tables are finished, and return all finished ones."""
     while True:
         backups = BACKUPS.all((await admin.topology()).records)
         if lost := [key for key in keys if key not in backups]:
             raise CommandError(f"The backup {lost[0]} failed or was deleted; see trizone status.", code=1)
         if all(backups[key].available for key in keys):
             return {key: backup for key, backup in backups.items() if backup.available}
-        await asyncio.sleep(POLL_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
-async def show_backups(store: ObjectStore) -> None:
-    """Print one line for each name that a restore accepts."""
-    rows = []
-    for key, name, root, copy in (*await cluster_backups(store), *await latest_states(store)):
-        if copy is None:
-            print(printable(f"{key}: skipped, because it is damaged or no backup"), file=sys.stderr)
-        else:
-            rows.append((name, shown_time(copy.time), root, len(copy.tables), len(copy.users)))
-    if rows:
-        print_table(("name", "written", "cluster", "tables", "users"), sorted(rows, key=lambda row: row[1]))
-    else:
-        print("no cluster backups")
-
-
-async def delete_backup(admin: AdminConnection, store: ObjectStore, name: str) -> None:
-    """Delete the tables' backups and the copy of the catalog. Raises CommandError."""
+async def _delete(admin: AdminConnection, store: ObjectStore, name: str) -> DeletedBackup:
     topology = await admin.topology()
     entry = await find_entry(store, name, own := own_root(topology))
     if entry.is_latest:
@@ -116,15 +141,11 @@ async def delete_backup(admin: AdminConnection, store: ObjectStore, name: str) -
     keys = [key for key in (copy.table_backups.values() if copy else ()) if key in listed]
     await _delete_records(admin, [key for key in keys if is_own or _lies_in(listed[key], entry.root)])
     await store.delete(entry.key)
-    print(f"The backup {name} is deleted.")
-    if copy is None:
-        print("It was damaged, so its tables' backups stay. Delete them with DeleteBackup.")
-    elif copy.tables and not is_own:
-        print(f"Its items stay in the archive's clusters/{copy.root}, which belongs to another cluster.")
+    return DeletedBackup(copy, is_own)
 
 
 def _was_taken_over(entry: CatalogFile, topology: Topology) -> bool:
-    """Whether this cluster was restored from the entry's. Release 288832b only listed its backups."""
+    """Return whether this cluster was restored from the entry's. Release 288832b only listed that one's backups."""
     root, listed = ROOTS.get(topology.records, OWN), BACKUPS.all(topology.records).values()
     if RESTORED_FROM.get(topology.records, entry.root) is not None:
         return True

@@ -1,4 +1,4 @@
-"""The commands' access to the archive and its copies of catalogs. Everything here raises CommandError."""
+"""Opens the archive and finds the copies of catalogs in it. Its functions raise CommandError."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import Settings
 from trizone.errors import CommandError
 
-POLL_S = 0.2
+POLL_INTERVAL_S = 0.2
 
 
 class CatalogFile(NamedTuple):
@@ -53,7 +53,7 @@ class CatalogFile(NamedTuple):
         return self.name if self.is_latest or not self.root else f"{self.root}/{self.name}"
 
     def readable(self) -> CatalogCopy:
-        """The copy."""
+        """Return the copy, or raise CommandError if it is damaged."""
         if self.copy is None:
             raise CommandError(f"{ArchiveDamagedError(self.key)}; see trizone cluster backup --list.", code=1)
         return self.copy
@@ -61,7 +61,7 @@ class CatalogFile(NamedTuple):
 
 @contextlib.contextmanager
 def open_archive(settings: Settings) -> Iterator[ObjectStore]:
-    """The archive. Its errors in the block become CommandErrors."""
+    """Open the archive that the settings name. Its errors in the block become CommandErrors."""
     try:
         store = ConfiguredStorage(settings).archive
         if store is None:
@@ -74,7 +74,7 @@ def open_archive(settings: Settings) -> Iterator[ObjectStore]:
 
 
 async def checked_client(admin: AdminConnection, store: ObjectStore) -> ArchiveClient:
-    """A client of the archiver, once it is known to use the same archive as this command."""
+    """Return a client of auto-admin's archiver, once it is known to use the same archive as `store`."""
     if not (await admin.topology()).enabled(Feature.ARCHIVE):
         raise CommandError("Backups need the new version on every process: finish the upgrade first.", code=1)
     client = ArchiveClient(admin.client, admin.cluster_id)
@@ -84,12 +84,12 @@ async def checked_client(admin: AdminConnection, store: ObjectStore) -> ArchiveC
 
 
 def own_root(topology: Topology) -> str:
-    """The cluster's history; "" before it has used the archive."""
+    """Return the name of the cluster's own folder in the archive, or "" if it has not used the archive yet."""
     return root.name if (root := ROOTS.get(topology.records, OWN)) else ""
 
 
 async def cluster_backups(store: ObjectStore, name: str = "") -> list[CatalogFile]:
-    """All cluster backups, or those of every cluster with this name. Those that cannot be read may be stray files."""
+    """Return all clusters' backups, or those with this name. One that cannot be read may be a stray file."""
     entries = []
     for key in sorted([each.key async for each in store.list(CATALOGS)]):
         root, _, found = key.removeprefix(CATALOGS).rpartition("/")
@@ -104,7 +104,10 @@ async def cluster_backups(store: ObjectStore, name: str = "") -> list[CatalogFil
 
 
 async def latest_states(store: ObjectStore, *, search: bool = False) -> list[CatalogFile]:
-    """`search` also finds the histories that have lost their file in catalogs/. It lists the whole archive."""
+    """Return the copy of its current catalog that each cluster keeps in the archive.
+
+    `search` also finds the clusters that have lost their file in catalogs/, by listing the whole archive.
+    """
     roots = set(await latest_roots(store))
     if search:
         roots |= {each.key.split("/")[1] async for each in store.list(CLUSTERS) if each.key.count("/") > 1}
@@ -113,7 +116,7 @@ async def latest_states(store: ObjectStore, *, search: bool = False) -> list[Cat
 
 
 async def latest_state(store: ObjectStore, root: str) -> CatalogFile:
-    """That of one history."""
+    """Return the latest state of the cluster whose folder is `root`."""
     copy = None
     with contextlib.suppress(ArchiveDamagedError):
         copy = await read_latest(store, root)
@@ -121,7 +124,7 @@ async def latest_state(store: ObjectStore, root: str) -> CatalogFile:
 
 
 async def find_entry(store: ObjectStore, name: str, own: str) -> CatalogFile:
-    """By NAME or CLUSTER/NAME. A plain name means the backup of the history `own`, or else the only one."""
+    """Find a backup by NAME or CLUSTER/NAME. A plain name means that of the cluster `own`, or else the only one."""
     root, _, short = name.rpartition("/")
     if short.startswith(LATEST):
         entry = await latest_state(store, short.removeprefix(LATEST))
@@ -142,10 +145,10 @@ async def _with_folder(store: ObjectStore, equal: list[CatalogFile]) -> CatalogF
 
 
 def shown_time(seconds: float) -> str:
-    """A time for people."""
+    """Format seconds since the epoch as a time in UTC."""
     return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(seconds))
 
 
 def exact_time(milliseconds: int) -> str:
-    """A time of the archive, as --time takes it."""
+    """Format a time of the archive to the millisecond, as --time takes it."""
     return f"{shown_time(milliseconds // 1000).removesuffix(' UTC')}.{milliseconds % 1000:03d} UTC"

@@ -28,7 +28,7 @@ class Choice(NamedTuple):
 
 
 async def backups_of(store: ObjectStore, copy: CatalogCopy) -> dict[str, Backup]:
-    """The copy's backups that are not deleted. A latest state also gets those that were finished after it."""
+    """Return the copy's backups that are not deleted. A latest state also gets those that were finished after it."""
     backups = dict(copy.backups)
     tables = {(backup.source.root, backup.source.table) for backup in backups.values() if backup.source}
     live = {(copy.root, table.id) for table in copy.tables if not copy.table_backups}
@@ -47,7 +47,7 @@ async def backups_of(store: ObjectStore, copy: CatalogCopy) -> dict[str, Backup]
 
 
 async def backup_choice(store: ObjectStore, backup: Backup) -> Choice:
-    """A backup, if its objects exist. An unfinished system backup may go back to its last intact time."""
+    """Choose a backup if its objects exist. An unfinished system backup may go back to its last intact time."""
     assert backup.source is not None
     check = TableCheck(TableFolder(store, backup.source.root, backup.source.table), read_data=False)
     with contextlib.suppress(NotArchivedError):
@@ -59,7 +59,7 @@ async def backup_choice(store: ObjectStore, backup: Backup) -> Choice:
 
 
 async def newer_objects(store: ObjectStore, root: str, table: Table, time: int | None = None) -> str:
-    """A warning if the table's data goes on after its newest manifest. An upload in progress leaves the same trace."""
+    """Return a warning if the table's data goes on after its newest manifest, as it also does during an upload."""
     if not table.recovery_days:
         return ""
     folder = TableFolder(store, root, table.id)
@@ -89,11 +89,11 @@ class TablePast:
         self._backups = sorted((each for each in sources if each.period.last <= self._limit), key=_moment, reverse=True)
 
     async def choose(self, *, read_data: bool) -> Choice:
-        """The last moment that the archive holds, or the last intact one."""
+        """Choose the last moment that the archive holds, or the last intact one."""
         return await self.choose_with(TableCheck(self._folder, read_data=read_data))
 
     async def choose_with(self, check: TableCheck) -> Choice:
-        """The same, without reading again what this check of the table's folder knows."""
+        """Do as `choose`, without reading again what this check of the table's folder knows."""
         found, periods = await check.periods(Period(0, self._limit), last_only=True)
         manifest, has_recovery = found.manifest, bool(self._table.recovery_days)
         held = [

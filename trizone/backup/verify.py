@@ -1,15 +1,18 @@
-"""Checks what an archive can restore: one cluster's part of it, or all of it. Everything raises the store's errors."""
+"""Checks what an archive can restore: one cluster's part of it, or all of it."""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable
+import time
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Literal, TypeAlias
+from typing import Literal, NamedTuple, TypeAlias
 
-from trizone.backup.copies import CatalogFile, cluster_backups, latest_state, latest_states
+from msgspec.structs import replace
+
+from trizone.backup.copies import CatalogFile, cluster_backups, latest_state, latest_states, open_archive
 from trizone.backup.sources import NOTHING, TablePast, backups_of, newer_objects
-from trizone.cluster.archive.catalog_copy import CatalogCopy, has_folder, latest_keys
+from trizone.cluster.archive.catalog_copy import CatalogCopy, copy_of, has_folder, latest_keys
 from trizone.cluster.archive.check import DAMAGED, HALF_DAMAGED, MISSING, TableCheck
 from trizone.cluster.archive.encoding import (
     VERSION,
@@ -19,12 +22,21 @@ from trizone.cluster.archive.encoding import (
     is_whole_document,
 )
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder
-from trizone.cluster.archive.keys import NoKeyServiceError, Unlock, without_keys
+from trizone.cluster.archive.keys import NoKeyServiceError, Unlock, unlock_with, without_keys
 from trizone.cluster.archive.manifest import FOREVER, Period
 from trizone.cluster.archive.names import root_prefix
 from trizone.cluster.archive.records import ArchivedPeriod, Backup
+from trizone.cluster.catalog.convert import update_from_wire
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.survey import Survey
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.settings import Settings
+from trizone.cluster.wire import admin_pb2, common_pb2
 from trizone.dynamo.table import Table
+from trizone.errors import CommandError
+from trizone.local.progress import ProgressCallback, ProgressEvent, ignore_progress
 
 Restorable: TypeAlias = Literal["yes", "partly", "no"]
 
@@ -61,21 +73,58 @@ class Report:
         return not self.damage and all(each.restorable == "yes" for each in self.findings)
 
 
+class ArchiveTarget(NamedTuple):
+    """An archive by its settings. With the catalog of a running `cluster`, only that cluster's part is checked."""
+
+    settings: Settings
+    cluster: CatalogCopy | None = None
+
+
+def running_target(settings: Settings, survey: Survey) -> ArchiveTarget:
+    """Return the archive and the catalog of a surveyed cluster. Auto-admin names the archive if the settings do not."""
+    update = common_pb2.CatalogUpdate.FromString(survey.catalog)
+    if not update.version:
+        raise CommandError("No process has sent the catalog; check the archive alone with --archive.", code=1)
+    members = [admin_pb2.StatusReply.FromString(each) for each in survey.members.values() if each]
+    location = settings.archive or next((each.archive.location for each in members if each.archive.location), "")
+    topology = Topology(update.cluster_id).with_update(update_from_wire(update))
+    return ArchiveTarget(replace(settings, archive=location), copy_of(topology, time.time()))
+
+
+async def verify_archives(
+    targets: Iterable[ArchiveTarget], *, read_data: bool, on_progress: ProgressCallback = ignore_progress
+) -> Report:
+    """Check that every object exists and has its size, and with `read_data` its checksum. Raises CommandError."""
+    total = Report()
+    for settings, cluster in targets:
+        with open_archive(settings) as store:
+            unlock = unlock_with(settings, SystemClock(), SystemRandom())
+            check = ArchiveCheck(store, read_data=read_data, on_progress=on_progress, unlock=unlock)
+            report = await check.verify(cluster)
+        if cluster is None and not report.findings:
+            raise CommandError(f"There is no archive of Trizone at {settings.archive}.", code=1)
+        total.findings += report.findings
+        total.damage |= report.damage
+        total.warnings += report.warnings
+        total.key_problems += report.key_problems
+    return total
+
+
 class ArchiveCheck:
-    """`progress` hears of the entries done, their total, and the bytes of the runs checked."""
+    """One check of one archive. It raises the store's errors, and sends `on_progress` a status for each object."""
 
     def __init__(
         self,
         store: ObjectStore,
         *,
         read_data: bool,
-        progress: Callable[[int, int, int], None] = lambda *_: None,
+        on_progress: ProgressCallback = ignore_progress,
         unlock: Unlock = without_keys,
     ) -> None:
         self._unlock = unlock
         self._store = store
         self._read_data = read_data
-        self._progress = progress
+        self._on_progress = on_progress
         self._checks: dict[tuple[str, int], TableCheck] = {}
         self._report = Report()
         self._total = self._bytes = 0
@@ -111,7 +160,7 @@ class ArchiveCheck:
         return self._report
 
     async def _try_keys(self, check: TableCheck) -> None:
-        """The objects can be checked by someone who has no key service."""
+        """Try the table's encryption keys. Having no key service is only a warning, since objects can be checked."""
         for keys in check.keys:
             try:
                 await self._unlock(keys)
@@ -130,7 +179,9 @@ class ArchiveCheck:
 
     def _advance(self, size: int) -> None:
         self._bytes += size
-        self._progress(len(self._report.findings), self._total, self._bytes)
+        done, total = len(self._report.findings), self._total
+        text = f"checked {done} of {total}, {self._bytes / 1e6:,.1f} MB"
+        self._on_progress(ProgressEvent("status", text, done / total if total else 1.0))
 
     def _check(self, root: str, table: int) -> TableCheck:
         if (root, table) not in self._checks:
@@ -139,7 +190,7 @@ class ArchiveCheck:
         return self._checks[root, table]
 
     async def _stand_in(self, root: str) -> CatalogCopy:
-        """Without the latest state, each backup's manifest still describes it."""
+        """Return a catalog in place of a lost latest state, with the backups that their own manifests describe."""
         prefix, backups = f"{root_prefix(root)}backups/", {}
         tables = {each.key.removeprefix(prefix).partition("/")[0] async for each in self._store.list(prefix)}
         for folder in (
@@ -170,7 +221,7 @@ class ArchiveCheck:
         return Finding(root, "backup", backup.table.name, backup.name, key, period, restorable)
 
     async def _window(self, root: str, table: Table) -> Finding | None:
-        """A window that has not begun is left out."""
+        """Check a table's recovery window. Return None if it has not begun."""
         check = self._check(root, table.id)
         before = await check.folder.find_manifest()
         window = before.manifest.window(table.recovery_days)
@@ -183,7 +234,7 @@ class ArchiveCheck:
         return Finding(root, "window", table.name, "", "", window, restorable, tuple(intact))
 
     async def _cluster_backup(self, entry: CatalogFile, backup_names: set[str]) -> Finding | None:
-        """A file that is no document, and shares its name with no backup, is a stray one."""
+        """Check a cluster backup. Return None for a stray file: no document, and not named like a table's backup."""
         data = await self._document(entry.key)
         if (copy := entry.copy) is None and data[:1] != bytes([VERSION]) and entry.name not in backup_names:
             del self._report.damage[entry.key]
@@ -194,7 +245,7 @@ class ArchiveCheck:
         return Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, _moment(copy), tables)
 
     async def _latest_state(self, entry: CatalogFile, *, is_running: bool) -> Finding | None:
-        """Release 288832b wrote no region, and no second copy."""
+        """Check both copies of a latest state. Release 288832b wrote only one, and no region in it."""
         has_marker, copy = await has_folder(self._store, entry.root), entry.copy
         if is_running and copy is None and not has_marker and not self._checks:
             return None  # the cluster has not written the archive yet
@@ -208,7 +259,7 @@ class ArchiveCheck:
         )
 
     async def _loses_data(self, copy: CatalogCopy) -> bool:
-        """Whether damage makes a cluster restore leave out a table, or take an earlier time."""
+        """Return whether damage makes a cluster restore leave out a table, or take an earlier time."""
         damaged = {table for (_, table), check in self._checks.items() if check.damage}
         backups = await backups_of(self._store, copy) if damaged else {}
         for table in (each for each in copy.tables if each.id in damaged):

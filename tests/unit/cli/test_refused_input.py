@@ -5,7 +5,8 @@ import pytest
 from tests.support.simulated.objects import MemoryObjectStore
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.backup.backup import show_backups
+from trizone.backup.copies import cluster_backups
+from trizone.cli.cluster_backups.backup_commands import print_backups
 from trizone.cluster.archive.catalog_copy import CATALOGS, copy_of
 from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.catalog.topology import Topology
@@ -60,7 +61,7 @@ def test_a_report_under_a_file_is_refused_before_the_run(tmp_path, capsys):
 async def test_a_stray_file_hides_no_cluster_backup(capsys):
     store = MemoryObjectStore()
     store.objects = {CATALOGS + "Thumbs.db": b"x", CATALOGS + "nightly": encode_document(copy_of(Topology(), 0))}
-    await show_backups(store)
+    print_backups(await cluster_backups(store))
     listed, warned = capsys.readouterr()
     assert "nightly" in listed
     assert "Thumbs.db: skipped" in warned

@@ -1,4 +1,4 @@
-"""The arguments of the commands."""
+"""Defines the arguments of `trizone cluster backup`, `trizone cluster restore` and `trizone archive`."""
 
 from __future__ import annotations
 
@@ -9,15 +9,14 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from trizone.client import connect
-from trizone.client.target import Endpoint, add_target, locate, parse_endpoint
+from trizone.client.target import Endpoint, add_target, parse_endpoint
 from trizone.local.arguments import Parser
 
 CLOCKS_DIFFER_S = 60
 
 
 def add_backup_commands(actions: argparse._SubParsersAction[Parser]) -> None:
-    """Add them to `trizone cluster`."""
+    """Add `backup` and `restore` to `trizone cluster`."""
     backup = actions.add_parser("backup", help="back up all tables, users and policies to the archive")
     choice = backup.add_mutually_exclusive_group()
     choice.add_argument("name", nargs="?", type=_name, help="of the backup (the date and time)")
@@ -31,7 +30,7 @@ def add_backup_commands(actions: argparse._SubParsersAction[Parser]) -> None:
     keys.add_argument("--without-keys", action="store_true", help="restore users without their access keys")
     for parser in (backup, restore):
         add_target(parser, config="a router's settings")
-        parser.set_defaults(run=lambda arguments: asyncio.run(_run(arguments)))
+        parser.set_defaults(run=_back_up_or_restore)
 
 
 def add_archive_commands(commands: argparse._SubParsersAction[Parser]) -> None:
@@ -47,6 +46,13 @@ def add_archive_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     verify.add_argument("--json", action="store_true", help="for programs")
     add_target(verify, url=_endpoint)
     verify.set_defaults(run=_verify)
+
+
+def _back_up_or_restore(arguments: argparse.Namespace) -> int:
+    from trizone.cli.cluster_backups.backup_commands import run
+
+    asyncio.run(run(arguments))
+    return 0
 
 
 def _verify(arguments: argparse.Namespace) -> int:
@@ -70,7 +76,7 @@ def _setting(text: str) -> tuple[str, str]:
 
 
 def _time(text: str) -> int:
-    """Milliseconds, from seconds since the epoch or ISO 8601. Without a zone it is UTC, as the commands print it."""
+    """Convert seconds since the epoch or ISO 8601 to milliseconds. Without a zone it is UTC, as commands print it."""
     try:
         if re.fullmatch(r"[0-9]{9,}(\.[0-9]+)?", text):
             seconds = float(text)
@@ -95,23 +101,3 @@ def _name(text: str) -> str:
     if not re.fullmatch(r"[a-zA-Z0-9][a-zA-Z0-9_.-]{2,199}", text):
         raise argparse.ArgumentTypeError("a name is a letter or digit, then 2 to 199 of a-z A-Z 0-9 _ . -")
     return text
-
-
-async def _run(arguments: argparse.Namespace) -> int:
-    from trizone.backup import backup, restore
-    from trizone.backup.copies import open_archive
-
-    client = connect(locate(arguments))
-    settings = client.router_settings
-    with open_archive(settings) as store:
-        async with client.admin() as admin:
-            if arguments.action == "restore":
-                keys = restore.Keys(arguments.key_file, arguments.without_keys)
-                await restore.restore_cluster(admin, store, settings, arguments.name, keys, arguments.time)
-            elif arguments.list:
-                await backup.show_backups(store)
-            elif arguments.delete:
-                await backup.delete_backup(admin, store, arguments.delete)
-            else:
-                await backup.back_up_cluster(admin, store, arguments.name)
-    return 0

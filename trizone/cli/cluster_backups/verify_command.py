@@ -9,70 +9,49 @@ import os
 import re
 import sys
 import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
-from trizone.backup.copies import exact_time, open_archive
-from trizone.backup.verify import ArchiveCheck, Finding, Report
+from trizone.backup.copies import exact_time
+from trizone.backup.verify import ArchiveTarget, Finding, Report, running_target, verify_archives
 from trizone.client import connect
 from trizone.client.target import DATA_DEFAULT, Endpoint, SettingsFiles, locate
-from trizone.cluster.archive.catalog_copy import CatalogCopy, copy_of
-from trizone.cluster.archive.keys import unlock_with
 from trizone.cluster.archive.manifest import Period
-from trizone.cluster.catalog.convert import update_from_wire
-from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.configuration import environment_values
-from trizone.cluster.runtime.clock import SystemClock
-from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import ARCHIVE, RouterSettings, Settings
-from trizone.cluster.wire import admin_pb2, common_pb2
 from trizone.errors import ClientError, CommandError
 from trizone.launcher.composition import overridden
+from trizone.local.progress import ProgressEvent, clear_progress, replace_line, warn
 from trizone.local.terminal import GREEN, RED, Styled, counted, print_table, printable, progress_bar
 
-TERMINAL_PAUSE_S: Final = 0.2
-LOG_PAUSE_S: Final = 5.0
+TERMINAL_INTERVAL_S: Final = 0.2
+LOG_INTERVAL_S: Final = 5.0
 
 
 def verify_archive(arguments: argparse.Namespace) -> int:
-    """Returns 1 if anything is missing or damaged, or a key cannot be used. Raises CommandError."""
-    total = Report()
-    for settings, cluster in _targets(arguments):
-        with open_archive(settings) as store, _Progress() as progress:
-            unlock = unlock_with(settings, SystemClock(), SystemRandom())
-            check = ArchiveCheck(store, read_data=arguments.read_data, progress=progress.show, unlock=unlock)
-            report = asyncio.run(check.verify(cluster))
-        if cluster is None and not report.findings:
-            raise CommandError(f"There is no archive of Trizone at {settings.archive}.", code=1)
-        total.findings += report.findings
-        total.damage |= report.damage
-        total.warnings += report.warnings
-        total.key_problems += report.key_problems
+    """Run the command. Return 1 if anything is missing or damaged, or a key cannot be used. Raises CommandError."""
+    targets, read_data = _targets(arguments), arguments.read_data
+    try:
+        report = asyncio.run(verify_archives(targets, read_data=read_data, on_progress=_StatusPrinter().show))
+    finally:
+        clear_progress()
     if arguments.json:
-        print(json.dumps(_as_json(total), indent=2))
+        print(json.dumps(_as_json(report), indent=2))
     else:
-        _show(total, read_data=arguments.read_data)
-    return int(not total.is_clean or bool(total.key_problems))
+        _show(report, read_data=read_data)
+    return int(not report.is_clean or bool(report.key_problems))
 
 
-def _targets(arguments: argparse.Namespace) -> Iterator[tuple[Settings, CatalogCopy | None]]:
-    """Each archive's settings, with the catalog of its running cluster unless --archive is given."""
+def _targets(arguments: argparse.Namespace) -> list[ArchiveTarget]:
+    """Return the archive that --archive names, or else that of each running region, with the settings of --set."""
     values = dict(arguments.set)
-    if arguments.archive is not None:
-        if arguments.data is not DATA_DEFAULT or arguments.port or arguments.url or arguments.endpoint:
-            raise CommandError("Name either a cluster or an --archive.")
-        yield overridden(_plain_settings(arguments.config), {**values, "archive": _url(arguments.archive)}), None
-        return
-    for settings, survey in _surveys(arguments):
-        update = common_pb2.CatalogUpdate.FromString(survey.catalog)
-        if not update.version:
-            raise CommandError("No process has sent the catalog; check the archive alone with --archive.", code=1)
-        members = [admin_pb2.StatusReply.FromString(each) for each in survey.members.values() if each]
-        location = settings.archive or next((each.archive.location for each in members if each.archive.location), "")
-        topology = Topology(update.cluster_id).with_update(update_from_wire(update))
-        yield overridden(settings, {"archive": location, **values}), copy_of(topology, time.time())
+    if arguments.archive is None:
+        running = (running_target(settings, survey) for settings, survey in _surveys(arguments))
+        return [ArchiveTarget(overridden(settings, values), cluster) for settings, cluster in running]
+    if arguments.data is not DATA_DEFAULT or arguments.port or arguments.url or arguments.endpoint:
+        raise CommandError("Name either a cluster or an --archive.")
+    return [ArchiveTarget(overridden(_plain_settings(arguments.config), values | {"archive": _url(arguments.archive)}))]
 
 
 def _url(archive: str) -> str:
@@ -97,35 +76,24 @@ def _surveys(arguments: argparse.Namespace) -> list[tuple[Settings, Survey]]:
 
 
 def _plain_settings(files: list[str]) -> Settings:
-    """The settings for S3, from files or the environment."""
+    """Return the settings for S3, from these files or else the environment."""
     if not files:
         given = {name: value for name, value in environment_values(os.environ).items() if name.startswith("s3_")}
         return overridden(RouterSettings(cluster_id="none", name="none", auto_admins=("127.0.0.1:1",)), given)
     return connect(SettingsFiles(files)).settings
 
 
-class _Progress:
-    """One line on standard error. A terminal shows it in place."""
+class _StatusPrinter:
+    """Shows some of the statuses on standard error: in place on a terminal, and otherwise each on its own line."""
 
     def __init__(self) -> None:
         self._is_terminal = sys.stderr.isatty()
-        self._shown_at = float("-inf")
+        self._next_at = float("-inf")
 
-    def __enter__(self) -> _Progress:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        if self._is_terminal:
-            print("\r\x1b[K", end="", file=sys.stderr, flush=True)
-
-    def show(self, done: int, total: int, size: int) -> None:
-        if (
-            time.monotonic() - self._shown_at >= (TERMINAL_PAUSE_S if self._is_terminal else LOG_PAUSE_S)
-            or done == total
-        ):
-            self._shown_at = time.monotonic()
-            line = f"{progress_bar(done / total if total else 1)}  checked {done} of {total}, {size / 1e6:,.1f} MB"
-            print(f"\r{line}\x1b[K" if self._is_terminal else f"{line}\n", end="", file=sys.stderr, flush=True)
+    def show(self, status: ProgressEvent) -> None:
+        if time.monotonic() >= self._next_at or status.fraction == 1:
+            self._next_at = time.monotonic() + (TERMINAL_INTERVAL_S if self._is_terminal else LOG_INTERVAL_S)
+            (replace_line if self._is_terminal else warn)(f"{progress_bar(status.fraction or 0)}  {status.text}")
 
 
 def _show(report: Report, *, read_data: bool) -> None:
