@@ -1,4 +1,4 @@
-"""Reads which backups belong to cluster backups. Only the archive knows that, and only a local cluster names it."""
+"""Gives admins access to cluster backups. Only the archive has them, and only a local cluster's settings name it."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import Final
 
 from trizone.backup.copies import cluster_backups, open_archive
 from trizone.client import connect
+from trizone.client.cluster_client import ClusterClient
 from trizone.console.model.backup_view import BackupList, ClusterBackup
 from trizone.console.session import ConsoleSession
 from trizone.errors import AccessError, ClientError, CommandError
@@ -19,6 +20,21 @@ ARCHIVE_S: Final = 10.0
 LISTED_PER_S: Final = 200
 LIST_S_MAX: Final = 30.0
 """A list counts for a second for each `LISTED_PER_S` backups in it, up to this time."""
+
+
+def operator_client(session: ConsoleSession) -> ClusterClient:
+    """Return a client with the cluster's own settings, once a router has confirmed that the user is an admin.
+
+    Blocks. Raises AccessError for other users, and CommandError unless `trizone up` runs the cluster on this machine.
+    """
+    session.monitor.check_admin()
+    return _local_client(session)
+
+
+def _local_client(session: ConsoleSession) -> ClusterClient:
+    if (directory := find_directory(session.endpoint.host, session.endpoint.port)) is None:
+        raise CommandError("Cluster backups need the cluster's settings: use trizone cluster backup --config FILE.")
+    return connect(directory)
 
 
 class BackupReader:
@@ -34,7 +50,7 @@ class BackupReader:
         self._outdated = True
 
     def read(self) -> BackupList:
-        """Blocks, and raises ApiError."""
+        """Return a recent list of the backups, grouped by cluster backup. Blocks, and raises ApiError."""
         if self._outdated:
             self._outdated, self._read_at, self._listed_until = False, -inf, -inf
         if time.monotonic() < self._listed_until:
@@ -53,9 +69,7 @@ class BackupReader:
 
     def _groups(self) -> list[ClusterBackup]:
         archive = self._session.monitor.picture().status.archive  # only an admin gets past this
-        if (directory := find_directory(self._session.endpoint.host, self._session.endpoint.port)) is None:
-            raise CommandError("Cluster backups need the cluster's settings: use trizone cluster backup --config FILE.")
-        with open_archive(connect(directory).router_settings) as store:
+        with open_archive(_local_client(self._session).router_settings) as store:
             files = asyncio.run(cluster_backups(store))
         found = [
             ClusterBackup(each.name, each.copy.time, frozenset(each.copy.table_backups.values()))

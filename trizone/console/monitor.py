@@ -52,6 +52,10 @@ class ClusterMonitor:
             self._picture, self._taken_at = new, now
             return new
 
+    def check_admin(self) -> None:
+        """Ask a router for a page that only admins get, bypassing the cache. Blocks, and raises ClientError."""
+        self._client.survey(QUICK_PATH)
+
     def inject(self, kind: str, node: str) -> None:
         """Kill, freeze or restart a node, as `trizone fault add` does. Blocks, and raises ClientError."""
         self._client.router.add_fault(kind, node=node, seconds=None if kind == "restart" else DEFAULT_SECONDS)

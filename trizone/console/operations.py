@@ -1,72 +1,54 @@
-"""Carries out the actions of dialogs, with the signed-in user's rights."""
+"""Carries out the actions of dialogs, with the signed-in user's rights. Cluster backups need an admin's."""
 
 from __future__ import annotations
 
 import asyncio
-import tempfile
-from pathlib import Path
 from typing import Final
 
 import orjson
 
+from trizone.backup.backup import create_backup, delete_backup
 from trizone.client.router_client import RouterClient
+from trizone.cluster.clients.commands import AdminCommand
 from trizone.cluster.faults.messages import ClearFaults
 from trizone.cluster.faults.model import Fault
-from trizone.console.model.actions import Action, ApiAction, CommandAction, Json
+from trizone.console.cluster_backups import operator_client
+from trizone.console.model.actions import (
+    Action,
+    ApiAction,
+    CommandAction,
+    CreateClusterBackup,
+    DeleteClusterBackup,
+)
 from trizone.console.model.item_actions import scan_keys
 from trizone.console.model.paging import all_items
 from trizone.console.session import ConsoleSession
-from trizone.console.transfers import run_command
 from trizone.dynamo.definition.spec import TableSpec
-from trizone.local.terminal import counted
 
 BATCH_ITEMS: Final = 25
-BATCH_ATTEMPTS: Final = 8
 
 
 async def perform(session: ConsoleSession, action: Action) -> None:
-    """Raises one of `EXPECTED_ERRORS`."""
+    """Carry out the action. Raises one of `EXPECTED_ERRORS`."""
+    router = session.router
     try:
-        if isinstance(action, CommandAction) and action.request is None:
-            await _run_as_operator(session, action)
-        else:
-            await asyncio.to_thread(_send, session, action)
+        match action:
+            case ApiAction("BatchWriteItem", request):
+                await asyncio.to_thread(router.write_all, request["RequestItems"])
+            case ApiAction():
+                await asyncio.to_thread(session.send, action)
+            case CommandAction(_, CreateClusterBackup(name)):
+                await create_backup(await asyncio.to_thread(operator_client, session), name)
+            case CommandAction(_, DeleteClusterBackup(name)):
+                await delete_backup(await asyncio.to_thread(operator_client, session), name)
+            case CommandAction(_, Fault() as fault):
+                await asyncio.to_thread(router.add_fault, fault.kind, **fault.options)
+            case CommandAction(_, ClearFaults(id_)):
+                await asyncio.to_thread(router.faults, "DELETE", id_)
+            case CommandAction(_, AdminCommand() as command):
+                await asyncio.to_thread(router.run, command)
     finally:
         session.monitor.invalidate()
-
-
-def _send(session: ConsoleSession, action: Action) -> None:
-    match action:
-        case ApiAction("BatchWriteItem", request):
-            _delete_batch(session.router, request["RequestItems"])
-        case ApiAction():
-            session.send(action)
-        case CommandAction(_, Fault() as fault):
-            session.router.add_fault(fault.kind, **fault.options)
-        case CommandAction(_, ClearFaults(id_)):
-            session.router.faults("DELETE", id_)
-        case CommandAction(_, command) if command is not None:
-            assert not isinstance(command, Fault | ClearFaults)
-            session.router.run(command)
-
-
-async def _run_as_operator(session: ConsoleSession, action: CommandAction) -> None:
-    """The command uses the cluster's own settings, so a router first confirms that the user is an admin."""
-    session.monitor.invalidate()
-    await asyncio.to_thread(session.monitor.picture)
-    succeeded, report = await run_command(session, Path(tempfile.gettempdir()), action.words, {})
-    if not succeeded:
-        raise ValueError(report.rpartition("\n")[2])
-
-
-def _delete_batch(client: RouterClient, requests: Json) -> None:
-    """Sends unprocessed members again, and gives up if that makes no progress. Raises ApiError and ValueError."""
-    attempts = 0
-    while left := client.call("BatchWriteItem", RequestItems=requests).get("UnprocessedItems"):
-        attempts, requests = attempts + 1 if left == requests else 1, left
-        if attempts == BATCH_ATTEMPTS:
-            raise ValueError(f"{counted(sum(map(len, left.values())), 'item')} stayed unprocessed; try again")
-        client.pause(0.02 * 2**attempts)
 
 
 class _SameTableClient(RouterClient):
@@ -94,10 +76,10 @@ class TableEmptying:
         self._table = table
 
     def run(self) -> None:
-        """Blocks, and waits while it is throttled. Raises ApiError and ValueError."""
+        """Delete the items. Blocks, and waits while it is throttled. Raises ApiError and ValueError."""
         keys = all_items(lambda each: self._client.call(each.operation, **each.request), scan_keys(self._table))
         while batch := [{"DeleteRequest": {"Key": key}} for _, key in zip(range(BATCH_ITEMS), keys, strict=False)]:
-            _delete_batch(self._client, {self._table.name: batch})
+            self._client.write_all({self._table.name: batch})
             self.deleted += len(batch)
 
     def close(self) -> None:

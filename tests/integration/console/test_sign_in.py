@@ -1,9 +1,12 @@
 """The console of a cluster with `auth = enforce` and TLS."""
 
+import asyncio
 import json
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import pytest
 from playwright.sync_api import expect
@@ -11,6 +14,14 @@ from playwright.sync_api import expect
 from bench.harness.browser import ANNOUNCEMENT, running_console, visit
 from tests.integration.console.user import fill, press, submit, upload
 from tests.support.launching import running
+from trizone.backup.backup import list_backups
+from trizone.client import connect
+from trizone.client.target import parse_endpoint
+from trizone.console.model import cluster_forms
+from trizone.console.operations import perform
+from trizone.console.session import ConsoleSession
+from trizone.errors import AccessError, CommandError
+from trizone.local.discovery import find_directory
 
 ADMIN, READER, SECRET = "TRIZEXAMPLEEXAMPLE01", "TRIZEXAMPLEEXAMPLE02", "a-secret-for-this-test"
 POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "dynamodb:List*", "Resource": "*"}]}
@@ -52,6 +63,35 @@ def test_a_user_signs_in_and_has_only_their_own_rights(page, addresses):
     expect(page.locator("h1 + .badge")).to_be_visible()
     press(page, "Sign out")
     expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
+
+
+@pytest.mark.slow
+def test_only_an_admin_creates_and_deletes_cluster_backups(addresses, monkeypatch):
+    def submit_as(key, form, *values):
+        session = ConsoleSession(parse_endpoint(addresses[0]), "eu-west-1", (key, SECRET, ""))
+        with closing(session), ThreadPoolExecutor(1) as thread:  # Playwright has this thread's event loop
+            thread.submit(asyncio.run, perform(session, form.build(*values))).result()
+
+    def names():
+        with ThreadPoolExecutor(1) as thread:
+            entries = thread.submit(asyncio.run, list_backups(connect(data))).result()
+        return [each.name for each in entries if not each.is_latest]
+
+    endpoint = parse_endpoint(addresses[0])
+    data = find_directory(endpoint.host, endpoint.port)
+    monkeypatch.setenv("AWS_CA_BUNDLE", str(data / "certs/ca.pem"))
+    create, delete = cluster_forms.create_cluster_backup(), cluster_forms.delete_cluster_backup("nightly")
+    with pytest.raises(AccessError):
+        submit_as(READER, create, "nightly")
+    with pytest.raises(CommandError, match="name is a letter or digit"):
+        submit_as(ADMIN, create, "../nightly")
+    assert names() == []
+    submit_as(ADMIN, create, "nightly")
+    with pytest.raises(AccessError):
+        submit_as(READER, delete)
+    assert names() == ["nightly"]
+    submit_as(ADMIN, delete)
+    assert names() == []
 
 
 @pytest.mark.slow

@@ -24,11 +24,25 @@ class ApiAction:
 
 
 @dataclass(frozen=True)
+class CreateClusterBackup:
+    """Without a name, the backup is named after the date and time."""
+
+    name: str
+
+
+@dataclass(frozen=True)
+class DeleteClusterBackup:
+    """Deletes the backups of all its tables too."""
+
+    name: str
+
+
+@dataclass(frozen=True)
 class CommandAction:
-    """The arguments of `trizone`, and what a router gets in their place. Without a `request`, the command runs."""
+    """An operator's `request`, and the `words` of the `trizone` command that does the same, which are only shown."""
 
     words: tuple[str, ...]
-    request: Fault | ClearFaults | AdminCommand[Any] | None = None
+    request: Fault | ClearFaults | AdminCommand[Any] | CreateClusterBackup | DeleteClusterBackup
 
 
 Action: TypeAlias = ApiAction | CommandAction

@@ -20,7 +20,7 @@ from trizone.cluster.faults.model import (
     FaultStatus,
     fault_from,
 )
-from trizone.console.model.actions import CommandAction
+from trizone.console.model.actions import CommandAction, CreateClusterBackup, DeleteClusterBackup
 from trizone.console.model.cells import UNKNOWN, Cells, GridCell, count_text
 from trizone.console.model.forms import ActionForm, FieldGroup, FormField, whole_number
 from trizone.dynamo.throughput_limits import Mode
@@ -145,16 +145,17 @@ def throttle_table(name: str, switch: str) -> ActionForm:
 
 
 def create_cluster_backup() -> ActionForm:
-    """Without a name, the command chooses one."""
+    """Return the form that creates a cluster backup."""
 
     def build(name: str) -> CommandAction:
-        return CommandAction(("cluster", "backup", *(("--", name.strip()) if name.strip() else ())))
+        name = name.strip()
+        return CommandAction(("cluster", "backup", *(("--", name) if name else ())), CreateClusterBackup(name))
 
     note = "One backup of each table, and a copy of all settings, users and policies."
     return ActionForm("Back up the cluster", build, [FormField("Name", hint="empty: the date and time")], note=note)
 
 
 def delete_cluster_backup(name: str) -> ActionForm:
-    """Asks for its name."""
-    action = CommandAction(("cluster", "backup", f"--delete={name}"))
+    """Return the form that deletes a cluster backup once the user has typed its name."""
+    action = CommandAction(("cluster", "backup", f"--delete={name}"), DeleteClusterBackup(name))
     return ActionForm("Delete cluster backup", lambda: action, (), f"This deletes {name} for all its tables.", name)
