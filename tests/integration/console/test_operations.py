@@ -1,5 +1,6 @@
 """Faults, splits, throttling and cluster backups in Chromium, against `trizone up --console` with gathered leaders."""
 
+import json
 import subprocess
 
 import pytest
@@ -7,7 +8,7 @@ from playwright.sync_api import expect
 
 from bench.harness.browser import ANNOUNCEMENT, visit
 from tests.integration.console.samples import MARKUP, key, new_table
-from tests.integration.console.user import choose, fill, finish, press, section, submit
+from tests.integration.console.user import choose, fill, finish, press, section, submit, upload
 from tests.support.launching import running
 from trizone.cluster.faults.model import KINDS
 from trizone.dynamo.errors import ApiError
@@ -125,3 +126,13 @@ def test_a_partition_splits_and_the_gathered_leader_is_killed(page, url, api):
     expect(section(page, leader).locator(".badge")).to_have_text("killed")
     press(section(page, leader), "Restart")
     expect(page.get_by_role("status")).to_have_text("ok")
+
+
+def test_an_upload_works_after_a_cluster_backup(page, url, api, tmp_path):
+    """A backup starts gRPC's threads in the console, which then starts a worker process for the upload."""
+    new_table(api, "uploaded")
+    visit(page, f"{url}/backups")
+    submit(page, "Back up the cluster", {"Name": "before-upload"}, code="before-upload")
+    (path := tmp_path / "items.json").write_text(json.dumps([{"Item": key("a")}]))
+    visit(page, f"{url}/tables/uploaded")
+    expect(upload(page, path)).to_contain_text("Imported 1 row")
