@@ -10,6 +10,7 @@ from trizone.design.costs import provisioned_units
 from trizone.design.usage import PARTITIONS, DesignFinding, PartitionLoad, PatternUse, TableUse, figure
 from trizone.dynamo.table import Index
 from trizone.dynamo.throttling import Direction
+from trizone.local.sizes import size_text
 
 WASTED_SHARE_MAX: Final = 0.5
 """Of the items that a Query reads."""
@@ -110,9 +111,3 @@ def growing_collection(subject: str, key: str, daily_bytes: float, readers: Sequ
     text += "".join(f' "{each}" reads a whole collection.' for each in readers)
     remedy = "Expire old items with a time to live, or add a period such as the month to the partition key."
     return DesignFinding("growth", subject, text, remedy + (" Read with a limit or a range." if readers else ""))
-
-
-def size_text(size: float) -> str:
-    """Such as 1.5 MB, in DynamoDB's units of 1,024."""
-    power = min(4, max(0, (int(size).bit_length() - 1) // 10))
-    return f"{figure(size / 1024**power)} {('bytes', 'KB', 'MB', 'GB', 'TB')[power]}"

@@ -8,9 +8,10 @@ from math import ceil
 
 import msgspec
 
-from trizone.design.findings import size_text, subject_of
+from trizone.design.findings import subject_of
 from trizone.design.report import DesignReport, LoadResult
 from trizone.design.usage import PARTITIONS, PartitionLoad, PatternUse, Units, figure
+from trizone.local.sizes import size_text
 from trizone.local.terminal import GREEN, RED, Styled, counted, print_table, printable
 
 WIDTH = 120

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from trizone.console.model.actions import Json
-from trizone.console.model.cells import Cells, GridCell, badge, count_text, size_text, table_link, time_text
+from trizone.console.model.cells import Cells, GridCell, badge, count_text, size_or_unknown, table_link, time_text
 
 
 class ClusterBackup(NamedTuple):
@@ -50,7 +50,7 @@ class BackupList:
         restore, delete = (GridCell(label, action=f"{label} {backup['BackupArn']}") for label in ("Restore", "Delete"))
         return [
             *(backup["BackupName"], table_link(backup["TableName"]), badge(backup["BackupStatus"])),
-            *(time_text(backup["BackupCreationDateTime"]), size_text(backup.get("BackupSizeBytes"))),
+            *(time_text(backup["BackupCreationDateTime"]), size_or_unknown(backup.get("BackupSizeBytes"))),
             *(restore, GridCell("in a group", "muted") if self._owner(backup) else delete),
         ]
 
@@ -60,6 +60,6 @@ class BackupList:
         missing = f"{len(members):,} of " if len(members) < len(group.ids) else ""
         return [
             *(group.name, time_text(group.time), missing + count_text(len(group.ids))),
-            size_text(sum(each.get("BackupSizeBytes", 0) for each in members)),
+            size_or_unknown(sum(each.get("BackupSizeBytes", 0) for each in members)),
             *(GridCell(label, action=f"{label.split()[0]} {group.name}") for label in ("Show tables", "Delete")),
         ]

@@ -9,6 +9,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from trizone.cluster.catalog.splits import DELETED_MARK
+from trizone.local.sizes import size_text
 
 UNKNOWN: Final = "–"
 _GOOD: Final = {"ok", "on", "up", "active", "available", "completed", "enabled", "insert", "leader", "follower"}
@@ -69,12 +70,9 @@ def rate_text(rate: float | None) -> str:
     return UNKNOWN if rate is None else f"{float(f'{rate:.2g}'):,.1f}".removesuffix(".0")
 
 
-def size_text(size: int | None) -> str:
-    """Such as 1.5 MB."""
-    if size is None:
-        return UNKNOWN
-    power = min(4, (len(str(size)) - 1) // 3)
-    return f"{size / 1000**power:.1f} {' kMGT'[power]}B" if power else f"{size} B"
+def size_or_unknown(size: int | None) -> str:
+    """Format a number of bytes, which may be unknown."""
+    return UNKNOWN if size is None else size_text(size)
 
 
 def time_text(seconds: float | None) -> str:

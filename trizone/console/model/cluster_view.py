@@ -19,7 +19,7 @@ from trizone.console.model.cells import (
     count_text,
     rate_text,
     share,
-    size_text,
+    size_or_unknown,
     table_link,
 )
 from trizone.console.model.table_view import key_label
@@ -145,7 +145,7 @@ class ClusterPicture:
             "Nodes up": f"{sum(node.state == 'up' for node in self.nodes.values())} of {len(self.nodes)}",
             "Partitions led": f"{sum(bool(each.leader) for each in partitions):,} of {len(partitions):,}",
             "Items": count_text(sum(table.items or 0 for table in self.status.tables)),
-            "Size": size_text(sum(each.size_bytes or 0 for each in partitions if each.table)),
+            "Size": size_or_unknown(sum(each.size_bytes or 0 for each in partitions if each.table)),
             "Read units/s": rate_text(read),
             "Write units/s": rate_text(write),
         }
@@ -163,7 +163,7 @@ class ClusterPicture:
             *(table_link(each.table), str(each.partition)),
             badge("splitting" if each.splitting and state == "ok" else state),
             *(each.leader or UNKNOWN, ", ".join(replica.node for replica in others)),
-            *(count_text(each.items), size_text(each.size_bytes)),
+            *(count_text(each.items), size_or_unknown(each.size_bytes)),
             *(rate_text(each.read_units), rate_text(each.write_units)),
             GridCell("Split", action=f"{each.partition} {each.table}") if _may_split(each) else "",
         ]
@@ -206,7 +206,7 @@ class ClusterPicture:
                 *(table_link(each.name), badge(each.status), GridCell(key_label(each.key), "wrapped short")),
                 GridCell("off", "muted") if each.encryption == "off" else badge(each.encryption),
                 *map(count_text, (len(each.indexes), len(partitions[each.name]), each.items)),
-                size_text(each.size_bytes),
+                size_or_unknown(each.size_bytes),
                 *map(rate_text, _units(partitions[each.name])),
             ]
             for each in self.status.tables

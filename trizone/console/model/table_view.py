@@ -13,7 +13,7 @@ from trizone.console.model.cells import (
     GridCell,
     badge,
     count_text,
-    size_text,
+    size_or_unknown,
     time_text,
 )
 from trizone.console.model.forms import DISTANCES, VIEWS
@@ -68,7 +68,9 @@ class TableDetails:
     def summary(self) -> str:
         """The line beside the table's name."""
         count = self.described["ItemCount"]
-        return f"{count_text(count)} item{'' if count == 1 else 's'} · {size_text(self.described['TableSizeBytes'])}"
+        return (
+            f"{count_text(count)} item{'' if count == 1 else 's'} · {size_or_unknown(self.described['TableSizeBytes'])}"
+        )
 
     @property
     def stream_arn(self) -> str:
@@ -143,6 +145,6 @@ class TableDetails:
                     GridCell(key, "wrapped short"),
                     GridCell(projected, "wrapped short"),
                     count_text(index.get("ItemCount")),
-                    size_text(index.get("IndexSizeBytes")),
+                    size_or_unknown(index.get("IndexSizeBytes")),
                     GridCell("Delete", action=name) if kind != "local" else "",
                 ]

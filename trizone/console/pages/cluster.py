@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
-from trizone.console.model.cells import GridCell, rate_text, size_text, time_text
+from trizone.console.model.cells import GridCell, rate_text, size_or_unknown, time_text
 from trizone.console.model.cluster_forms import split_partition
 from trizone.console.model.cluster_view import ClusterPicture, NodeSummary, ReplicaChip
 from trizone.console.pages.code_panel import CodePanel
@@ -137,7 +137,7 @@ class _NodeCard:
             self._card.classes(replace=f"card node {node.state}")
         show_state(self._state, node.state)
         leads = f"Leads {node.leaders:,} of {node.replicas:,}"
-        self._figures.text = f"{leads} · {size_text(node.size_bytes)} · {rate_text(node.load)} units/s"
+        self._figures.text = f"{leads} · {size_or_unknown(node.size_bytes)} · {rate_text(node.load)} units/s"
         self._chips.show((node.chips, node.replicas - len(node.chips)))
         self._buttons.visible = faults_allowed
         self._kill.allow(node.state != "killed")

@@ -18,7 +18,7 @@ from trizone.console.lab.workload import NUMBERS, PRESETS, PRICES, CostInputs
 from trizone.console.pages.widgets import ActionButton, Redrawn, box, card, choice_field, text, text_field
 from trizone.console.session import ConsoleSession
 from trizone.design.costs import ITEM_OVERHEAD, MONTH_H, Prices
-from trizone.design.findings import size_text
+from trizone.local.sizes import size_text
 
 _CHOICES: Final[dict[str, tuple[str, Mapping[str, str]]]] = {
     "consistency": ("Read consistency", workload.CONSISTENCIES),
