@@ -13,7 +13,7 @@ from trizone.client.target import Endpoint
 from trizone.dynamo.capacity import READ_UNIT_SIZE
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
 from trizone.errors import CommandError
-from trizone.local.progress import ProgressCallback, ProgressEvent, print_progress
+from trizone.local.progress import ProgressCallback, ProgressEvent, ignore_progress
 
 RETRIES_BEFORE_WARNING: Final = 6
 PAGE_ITEMS_MAX: Final = 1_000
@@ -53,7 +53,7 @@ class EndpointClient(DynamoClient):
         *,
         signing_advice: str,
         throttling_advice: str,
-        on_progress: ProgressCallback = print_progress,
+        on_progress: ProgressCallback = ignore_progress,
     ) -> None:
         super().__init__(endpoint)
         self.identity = identity
@@ -79,14 +79,14 @@ class EndpointClient(DynamoClient):
         try:
             response = super().call(operation, request, warn_of_throttling, **members)
         except ValueError:
-            raise self.foreign() from None
+            raise self._foreign() from None
         except ApiError as error:
             sentence = f"{operation} failed at {self.endpoint}: {error.message[:500].rstrip('. ')}."
             advice = f" {self._signing_advice}" if error.type in UNSIGNED else ""
             raise EndpointError(sentence + advice, error.type) from None
         member, kind = _REQUIRED_MEMBERS.get(operation, ("", object))
         if not isinstance(response.get(member), kind):
-            raise self.foreign()
+            raise self._foreign()
         return response
 
     def pause(self, seconds: float) -> None:
@@ -94,7 +94,7 @@ class EndpointClient(DynamoClient):
         if seconds:
             self._sleep(seconds)
 
-    def foreign(self) -> EndpointError:
+    def _foreign(self) -> EndpointError:
         """Return the error for a response that DynamoDB would not send."""
         return EndpointError(f"The server at {self.endpoint} does not answer as DynamoDB does.", NOT_AN_API_ERROR)
 

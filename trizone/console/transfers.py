@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
-import os
-import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
@@ -14,7 +11,6 @@ import orjson
 from trizone.client.router_client import RouterClient
 from trizone.console.model.actions import ApiAction, TableDefinition
 from trizone.console.model.paging import all_items
-from trizone.console.model.snippets import with_endpoint
 from trizone.console.session import ConsoleSession
 from trizone.errors import CommandError
 from trizone.formats.typed_csv import Column, columns_of, header_line, item_line
@@ -89,30 +85,3 @@ async def import_upload(session: ConsoleSession, file: Path, options: ImportOpti
     except CommandError as error:
         complete, lines = False, [*warnings, str(error)]
     return complete, "\n".join(line[:REPORT_LINE_LENGTH_MAX] for line in lines)
-
-
-async def run_command(
-    session: ConsoleSession, folder: Path, words: Sequence[str], variables: Mapping[str, str]
-) -> tuple[bool, str]:
-    """Run the command that a dialog shows. Returns whether it succeeded, and its report."""
-    process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-P", "-m", "trizone", *with_endpoint(words, str(session.endpoint))),
-        cwd=folder,
-        env={**os.environ, **variables, "AWS_CA_BUNDLE": session.options.ca_bundle},
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-        limit=32 << 20,  # a message may quote a whole record
-    )
-    assert process.stdout is not None
-    assert process.stderr is not None
-    lines: list[bytes] = []
-    try:
-        async for line in process.stderr:  # the last one says why an import stopped
-            shortened = line.rstrip()[:500]
-            lines[REPORT_LINES_MAX:] = [b"...", shortened] if len(lines) > REPORT_LINES_MAX else [shortened]
-        report = await process.stdout.read() + b"\n".join(lines)
-        return await process.wait() == 0, report.decode(errors="replace").strip()
-    finally:
-        if process.returncode is None:
-            process.kill()
