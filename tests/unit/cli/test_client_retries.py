@@ -73,7 +73,7 @@ def corrupted(members, status=200):
     ("operation", "error", "tries"),
     [
         ("UpdateItem", response({"__type": "ReplicatedWriteConflictException"}, 409), 2),
-        ("UpdateItem", unavailable(Reason.OUTCOME_UNKNOWN), 2),
+        ("UpdateItem", unavailable(), 2),
         ("UpdateItem", unavailable(Reason.MAY_REPEAT), 1),
         ("UpdateItem", unavailable(message="As releases word it. A retry may apply it twice."), 1),
         ("PutItem", unavailable(Reason.MAY_REPEAT), 2),
