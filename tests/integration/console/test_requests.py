@@ -25,6 +25,7 @@ from trizone.console.model.snippets import snippets
 from trizone.console.operations import TableEmptying
 from trizone.console.session import ConsoleSession
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.table import Throughput
 
 KNOWN = {client.name: client for client in CLIENTS}
 TOOLS = {
@@ -130,12 +131,8 @@ def test_used_and_throttled_capacity_are_reported():
 def described(session, api, name):
     """A table with every part of a schema, as the console reads it. It is renamed, so that it can be created again."""
     table = forms.new_table(name, "NEW_IMAGE", "pk", "S", "sk", "N").result
-    units = {"BillingMode": "PROVISIONED", "ProvisionedThroughput": {"ReadCapacityUnits": 5, "WriteCapacityUnits": 7}}
-    table = (
-        forms.create_index(replace(table, request=table.request | units))
-        .build("global", "ALL", QUOTES, "S", "", "S", "5", "7", "")
-        .result
-    )
+    table = replace(table, billing="PROVISIONED", throughput=Throughput(5, 7))
+    table = forms.create_index(table).build("global", "ALL", QUOTES, "S", "", "S", "5", "7", "").result
     local = {
         "IndexName": "local",
         "KeySchema": [table.request["KeySchema"][0], {"AttributeName": QUOTES, "KeyType": "RANGE"}],
@@ -143,7 +140,7 @@ def described(session, api, name):
     }
     api.call("CreateTable", **table.request, LocalSecondaryIndexes=[local], Tags=[{"Key": "a b", "Value": "c"}])
     table = active(session, name)
-    return replace(table, request=table.request | {"TableName": f"-{name}.copy"})
+    return replace(table, name=f"-{name}.copy")
 
 
 def active(session, name):
@@ -187,10 +184,7 @@ def test_copied_terraform_creates_the_same_table(session, api, tmp_path):
     (tmp_path / "providers.tf.json").write_text(json.dumps(providers))
     run([tofu / "bin/tofu", "init", f"-plugin-dir={tofu}/plugins"], tmp_path)
     run([tofu / "bin/tofu", "apply", "-auto-approve", "-no-color"], tmp_path)
-    created = active(session, table.name)
-    for each in (created, table):
-        each.request["AttributeDefinitions"].sort(key=json.dumps)
-    assert created == table
+    assert active(session, table.name) == table
 
 
 @pytest.mark.slow
