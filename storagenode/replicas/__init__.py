@@ -1,1 +1,15 @@
-"""The replicas of a node: hosting, elections, links to peers and membership changes."""
+"""Runs a storage node's replicas: connects Raft and the partitions' state machines to timers, peers and the log.
+
+`trizone.replication` decides but does no I/O; this package performs its effects. All replicas of a node share one log,
+one set of timers, and one link and heartbeat (*beat*) per peer node. An epoch is Raft's term, a position is its log
+index, and a hand-over is a leadership transfer.
+
+Invariants:
+- A vote or an acknowledgement is sent only after the flush that makes it durable.
+- The reply to a write is sent only after its entry is committed. The store may apply it later, but always before the
+  next strong read.
+- A frame for another cluster or node, or from an outdated incarnation of its sender, never reaches a replica.
+
+Read `hosted.py` first, which is one replica. `registry.py` opens and drops replicas, `flusher.py` writes the log,
+`links.py` and `peers.py` send and receive, and `elections.py` runs the timers.
+"""

@@ -1,4 +1,8 @@
-"""Runs the deadlines of a node's replicas, and starts their elections through one window."""
+"""Runs the Raft timers of all of a node's replicas in one task, and limits how many elections run at once.
+
+When a node fails, thousands of partitions may time out together, and their elections would delay each other past the
+timeout. So they queue for the slots of an `ElectionWindow`. `ElectionTimers` owns the one `Campaigns`.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from trizone.storagenode.replicas.links import PARTITIONS_PER_TURN
 
 
 class Campaigns:
-    """A replica whose election timeout has passed waits for a slot. It votes for others meanwhile."""
+    """Ticks replicas at their deadlines. One whose election timeout has passed waits for a slot, but still votes."""
 
     def __init__(self, clock: Clock, replicas: ReplicaDirectory, lateness: Lateness, timing: Timing) -> None:
         self._clock = clock
@@ -28,39 +32,47 @@ class Campaigns:
         self._leader_deadlines = Deadlines()
         self._queued: dict[int, tuple[int, int, float | None]] = {}  # epoch, leader and deadline when it was queued
         self._watched: set[int] = set()  # all that are in any of the above
-        self._wanted = asyncio.Event()
-        self._wakes_at = inf
-        self._won_at = -inf
+        self._wake = asyncio.Event()
+        self._wakes_at = inf  # when `run` next wakes by itself
+        self._won_at = -inf  # when an election was last won here while others were queued
 
     @property
-    def surging(self) -> bool:
+    def is_surging(self) -> bool:
         """Whether many elections wait and this node is winning some. Elections that cannot be won are no surge."""
         if len(self._queued) <= ELECTIONS_AT_ONCE:
             return False
         return self._clock.boottime() - self._won_at < self._timing.election_max
 
     def watch(self, hosted: HostedReplica) -> None:
-        """The replica's deadline or election may have changed. Called for every step of every replica."""
+        """Reschedule a replica whose deadline or election may have changed. Called after every step of a replica."""
         if hosted.partition_id in self._watched or hosted.replica.deadline() is not None:
             self._update(hosted)
 
     def leader_silent(self, hosted: HostedReplica) -> None:
-        """No beat has covered the replica for an election timeout. One with a deadline of its own keeps that."""
+        """Queue an election for a replica whose leader has sent no heartbeat for an election timeout.
+
+        A replica that has a deadline of its own keeps that instead.
+        """
         if hosted.replica.deadline() is None and hosted.partition_id not in self._queued:
             self._enqueue(hosted)
-            self._wanted.set()
+            self._wake.set()
 
     async def run(self) -> None:
         """Tick replicas and start elections, until cancelled."""
         while True:
-            self._wakes_at = self._turn(self._clock.boottime())
-            self._wanted.clear()
+            self._wakes_at = self._run_due(self._clock.boottime())
+            self._wake.clear()
             wait = max(self._wakes_at - self._clock.boottime(), 0.001)
             with suppress(TimeoutError):
                 async with asyncio.timeout(None if wait == inf else wait):
-                    await self._wanted.wait()
+                    await self._wake.wait()
 
     def _update(self, hosted: HostedReplica) -> None:
+        """Bring the replica's timer and its place in the window in line with its state.
+
+        A queued replica keeps its place while its epoch, leader and deadline are unchanged. A running election keeps
+        its slot while the replica is `electing`.
+        """
         partition, replica = hosted.partition_id, hosted.replica
         if hosted.dropped and self._replicas.get(partition) not in (None, hosted):
             return  # the entries belong to its successor
@@ -72,11 +84,11 @@ class Campaigns:
         if queued is not None or not electing:
             self._queued.pop(partition, None)
             if self._window.remove(partition) and self._queued:
-                self._wanted.set()
+                self._wake.set()
                 if replica.role == "leader":
                     self._won_at = self._clock.boottime()
         if replica.role == "candidate":
-            self._lateness.asked(partition, replica.epoch, self._clock.boottime())
+            self._lateness.votes_requested(partition, replica.epoch, self._clock.boottime())
         leads = replica.role == "leader"
         self._leader_deadlines.set(partition, deadline if leads else None)
         self._timeouts.set(partition, None if leads else deadline)
@@ -85,16 +97,17 @@ class Campaigns:
         else:
             self._watched.add(partition)
         if deadline is not None and deadline < self._wakes_at:
-            self._wanted.set()
+            self._wake.set()
 
     def _enqueue(self, hosted: HostedReplica) -> None:
+        """Queue the replica for an election slot, grouped with the partitions whose voters are on the same nodes."""
         partition, replica = hosted.partition_id, hosted.replica
         self._watched.add(partition)
         self._queued[partition] = replica.epoch, replica.leader, replica.deadline()
         self._window.enqueue(partition, frozenset(map(hosted.node_of, replica.membership.voters)))
 
-    def _turn(self, now: float) -> float:
-        """Do a bounded part of what is due; returns when the next turn is."""
+    def _run_due(self, now: float) -> float:
+        """Handle a bounded number of due deadlines, start the admitted elections, and return when to run again."""
         extension = self._lateness.extension(now)
         for hosted in self._find(self._leader_deadlines.pop_due(now, PARTITIONS_PER_TURN)):
             hosted.perform(hosted.replica.tick(now))
@@ -103,7 +116,7 @@ class Campaigns:
         self._window.expire(now - extension - self._timing.election_min)
         admitted = self._find(self._window.admit(now))
         for hosted in admitted:
-            *_, deadline = self._queued.pop(hosted.partition_id)
+            _epoch, _leader, deadline = self._queued.pop(hosted.partition_id)
             hosted.perform(hosted.replica.elections.stand(now) if deadline is None else hosted.replica.tick(now))
         if admitted and self._queued:
             return now  # some may not have needed their slots

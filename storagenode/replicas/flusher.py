@@ -1,7 +1,9 @@
-"""Group commit: one flush runs at a time, and records appended during it form the next.
+"""Flushes the node's log by group commit: one flush runs at a time, and records appended during it form the next.
 
-Only this module orders the steps of a flush. Records are written and synced, then each partition learns its durable
-position, then the messages that waited for the flush are sent.
+All partitions share the log. Only this module orders the steps of a flush. Records are written and synced, then each
+partition learns its durable position, then the messages that waited for the flush are sent.
+
+Between flushes, it also trims the log and refills the log's *reserve*, the disk space that it allocates in advance.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from trizone.storagenode.log.batch import Batch
 from trizone.storagenode.log.errors import LogFull
 from trizone.storagenode.log.node_log import NodeLog
 
-FULL_PAUSE_SECONDS = 0.5
+DISK_FULL_RETRY_INTERVAL_S = 0.5
 """Retry interval on a full disk, for a flush or for refilling the log's reserve."""
 
 _log = logging.getLogger(__name__)
@@ -31,12 +33,15 @@ class FlushListener(Protocol):
     """Is notified when its appended entries are durable."""
 
     def log_flushed(self, position: int, epoch: int) -> None:
-        """The partition's log is durable up to `position`, whose entry is of `epoch`."""
+        """Record that the partition's log is durable up to `position`, whose entry is of `epoch`."""
         ...
 
 
 class Flusher:
-    """Writes the node's log from one place. A failure ends `run` with the log's exception, which stops the node."""
+    """The one writer of the node's log. A failure ends `run` with the log's exception, which stops the node.
+
+    `witness` counts the flushes, so that a later loss of the log's end can be detected (`replication/roll_call.py`).
+    """
 
     def __init__(
         self,
@@ -52,26 +57,27 @@ class Flusher:
         self._clock = clock
         self._sleep = sleep
         self.full = False
-        """The log has used up its reserve and takes nothing more."""
+        """Whether the log has used up its reserve, so that the current flush waits for space."""
         self._reserve_tried_at = 0.0
-        self._reserve_short = log.low_on_space
-        self._wanted = asyncio.Event()
-        self._stopping = False
+        self._is_reserve_short = log.low_on_space
+        self._has_work = asyncio.Event()
+        self._is_stopping = False
         self._stopped = asyncio.Event()
-        self._positions: dict[FlushListener, tuple[int, int]] = {}
+        self._positions: dict[FlushListener, tuple[int, int]] = {}  # the (position, epoch) to report after the flush
         self._callbacks: list[Callable[[], None]] = []
-        self._started_at: float | None = None
+        self._started_at: float | None = None  # of the write under way
         self._trim_before = 0
-        self._floor: Callable[[], int] | None = None
-        self._trimmed: Callable[[dict[int, int]], None] = _nobody
+        self._floor: Callable[[], int] | None = None  # set while a trim is requested
+        self._on_trimmed: Callable[[dict[int, int]], None] = _ignore_trim
         self.flushes = 0
         self.flushed_bytes = 0
         self.seconds = Histogram()
+        """The durations of the flushes, for metrics."""
 
     def appended(self, listener: FlushListener, position: int, epoch: int) -> None:
-        """`listener` has appended entries up to `position`. Notify it when they are durable."""
+        """Schedule a flush, and notify `listener` when its entries up to `position` are durable."""
         self._positions[listener] = (position, epoch)
-        self._wanted.set()
+        self._has_work.set()
 
     def after_flush(self, callback: Callable[[], None]) -> None:
         """Call back once everything appended so far is durable: at once when nothing waits."""
@@ -79,7 +85,7 @@ class Flusher:
             callback()
             return
         self._callbacks.append(callback)
-        self._wanted.set()
+        self._has_work.set()
 
     async def flushed(self) -> None:
         """Wait until everything handed to the log so far is durable."""
@@ -88,52 +94,53 @@ class Flusher:
         await durable.wait()
 
     def trim_before(self, segment: int, floor: Callable[[], int], trimmed: Callable[[dict[int, int]], None]) -> None:
-        """Trim older segments between two flushes, and pass the result of `NodeLog.forget_before` to `trimmed`.
+        """Trim the segments before `segment` between two flushes, and call `trimmed` with the log's result.
 
-        `floor` is evaluated again at that point: a replica whose rebuild starts during a long flush needs more of its
-        log.
+        That is the result of `NodeLog.forget_before`. `floor` returns the oldest segment that is still needed, and is
+        evaluated just before the trim: a replica whose rebuild starts during a long flush needs more of its log.
         """
         if segment > max(self._trim_before, self._log.oldest_segment):
-            self._trim_before, self._floor, self._trimmed = segment, floor, trimmed
-            self._wanted.set()
+            self._trim_before, self._floor, self._on_trimmed = segment, floor, trimmed
+            self._has_work.set()
 
     def hanging_for(self) -> float:
-        """Seconds that the flush under way has taken; 0 when there is none, or it only waits for space."""
+        """Return the seconds that the current flush has taken; 0 if there is none, or it only waits for space."""
         return 0.0 if self._started_at is None or self.full else self._clock.boottime() - self._started_at
 
     @property
     def short_of_space(self) -> bool:
         """Whether the disk is full, or has no room for the log's reserve: growing writes are to be refused."""
-        return self.full or (self._reserve_short and self._log.low_on_space)
+        return self.full or (self._is_reserve_short and self._log.low_on_space)
 
     async def run(self) -> None:
         """Flush until cancelled or stopped. Raises LogBroken when a flush fails for good."""
-        while not self._stopping:
-            await self._something_to_do()
-            self._wanted.clear()
+        while not self._is_stopping:
+            await self._wait_for_work()
+            self._has_work.clear()
             await self._flush()
             await self._trim()
         self._stopped.set()
 
-    async def _something_to_do(self) -> None:
+    async def _wait_for_work(self) -> None:
         """Wait for work, or for the next attempt to refill an incomplete reserve.
 
         Growing writes are refused until the refill, so no write would trigger it.
         """
-        if not self._reserve_short:
-            await self._wanted.wait()
+        if not self._is_reserve_short:
+            await self._has_work.wait()
             return
         with suppress(TimeoutError):
-            async with asyncio.timeout(FULL_PAUSE_SECONDS):
-                await self._wanted.wait()
+            async with asyncio.timeout(DISK_FULL_RETRY_INTERVAL_S):
+                await self._has_work.wait()
 
     async def stop(self) -> None:
         """End `run` after the current flush. Cancelling it could leave a hole in the log or race with a later write."""
-        self._stopping = True
-        self._wanted.set()
+        self._is_stopping = True
+        self._has_work.set()
         await self._stopped.wait()
 
     async def _flush(self) -> None:
+        """Write and sync what is pending, then notify the listeners and callbacks that were registered before."""
         positions, self._positions = self._positions, {}
         callbacks, self._callbacks = self._callbacks, []
         left = self._log.pending_bytes
@@ -165,9 +172,9 @@ class Flusher:
                 if not self.full:
                     _log.error("the disk is full (%s): growing writes are refused until there is room", error)
                 self.full = True
-                if self._stopping:
+                if self._is_stopping:
                     raise
-                await self._sleep(FULL_PAUSE_SECONDS)
+                await self._sleep(DISK_FULL_RETRY_INTERVAL_S)
             else:
                 if self.full:
                     _log.warning("there is room on the disk again")
@@ -175,6 +182,7 @@ class Flusher:
                 return
 
     def _write_and_count(self, batch: Batch) -> None:
+        """Write and sync a batch, then record the new count of flushes. Runs on the executor's thread."""
         self._log.write(batch)
         if (witness := self._witness) is not None:
             witness.roll_call.flushes += 1
@@ -186,19 +194,19 @@ class Flusher:
         segment = min(self._trim_before, self._floor())
         self._trim_before, self._floor = segment, None
         if segment > self._log.oldest_segment:
-            self._trimmed(self._log.forget_before(segment))
+            self._on_trimmed(self._log.forget_before(segment))
             await self._executor.run(self._log.recycle)
 
     async def _fill_reserve(self) -> None:
         """Try to refill the log's reserve, at a limited rate in case the disk stays full."""
         now = self._clock.boottime()
-        if self._reserve_short and now - self._reserve_tried_at < FULL_PAUSE_SECONDS:
+        if self._is_reserve_short and now - self._reserve_tried_at < DISK_FULL_RETRY_INTERVAL_S:
             return
         if self._log.low_on_space:  # a new segment has just taken the reserve, which says nothing of the disk yet
             self._reserve_tried_at = now
             await self._executor.run(self._log.fill_reserve)
-        self._reserve_short = self._log.low_on_space
+        self._is_reserve_short = self._log.low_on_space
 
 
-def _nobody(_first_positions: dict[int, int]) -> None:
-    """A callback that does nothing."""
+def _ignore_trim(_first_positions: dict[int, int]) -> None:
+    """Do nothing. This is the callback until a trim is requested."""

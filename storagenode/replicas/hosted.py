@@ -1,6 +1,9 @@
-"""One replica on this node: its replication core, its state machine and its pending replies.
+"""Runs one replica on this node: its Raft core, its state machine, its store and its pending replies.
 
-This is the I/O shell. It calls the two pure parts and performs their results in the order that `Effects` prescribes.
+The core (`Replica`) and the state machine (`PartitionMachine`) only decide. This is their I/O shell: it calls them, and
+performs the core's `Effects` in the prescribed order. An epoch is Raft's term, and a position is its log index.
+
+A write is added to `payloads`, proposed, and answered when it commits. The store usually applies it a little later.
 """
 
 from __future__ import annotations
@@ -37,11 +40,12 @@ LOAD_BYTES = 1 << 20
 
 
 class HostedReplica:
-    """One replica of a partition on this node.
+    """One replica of a partition on this node. The registry creates it; request handlers and peers call it.
 
     `nodes` maps known replica ids to nodes, including non-members that may still send messages. It is shared with the
-    replica's contact. A log replica has an empty store and no schema, so it refuses all requests. Neither has
-    a `locked` replica a schema, until it has its table's keys and has applied the entries that waited for them.
+    replica's `NodeContact`. A log replica has an empty store and no schema, so it refuses all requests. A `locked`
+    replica has no schema either, until it has its table's encryption keys and has applied the entries that waited for
+    them.
     """
 
     def __init__(
@@ -66,38 +70,43 @@ class HostedReplica:
         self.locked = isinstance(self.partition, LockedMachine)
         self.meter = self.partition.items.meter = context.meters.of(partition_id, table_id)
         self.wanted_schema: Table | None = None
+        """The catalog's definition of the table, which a leader proposes if its own is older."""
         self.dropped = False
         self.unverified_copies: WeakSet[object] = WeakSet()
-        """They have read the store and have yet to verify it, so compaction must not replace its file."""
+        """Readers that have copied from the store and have yet to verify it. Compaction must not replace its file."""
         self.fetching = False
-        """Whether a snapshot is being fetched, even in vain. One of its own could then get the same files."""
+        """Whether a peer's snapshot is being fetched, even in vain. A local snapshot could then get the same files."""
         self.led_epoch = 0  # the last epoch in which it led
         self.steps = 0
         """A counter that rises with every event on the replica."""
         self.payloads: list[bytes] = []
+        """Commands that are gathered for the next `propose_gathered`."""
         self.answers = PendingAnswers()
         self.watchers: dict[object, Callable[[], object]] = {}
-        """Each is called once, when the applied state or the role next changes. They make a leader apply at once."""
+        """Callbacks that run once, when the applied state next changes or leadership is lost.
+
+        While any waits, a leader applies its entries at once.
+        """
         self._was_leader = False
-        self._commit_told = 0
+        self._reported_commit = 0
         self.health = WHOLE
         birth = self.partition.lineage.birth
         self.keys = ALL_KEYS if birth is None else birth.keys
-        """From the state of a child. Any other partition gets its range from the catalog, with its table."""
+        """The range of row keys. A split's child has it in its state; other partitions get it from the catalog."""
         self.held: list[Callable[[], None]] | None = None
-        """While the leader seals the partition: for each request that waits, the function that refuses it."""
+        """While the leader seals the partition for a split: for each waiting request, the function that refuses it."""
         self.split_report: node_pb2.SplitReport | None = None
         self.children_durable = False
         """Whether the children of this sealed replica no longer depend on it."""
         self.applying = ApplyQueue(store, self._write_to_store, self._applied_to, self._cannot_apply)
 
     def refusal(self, reason: common_pb2.Refusal.Reason, schema_version: int = 0) -> common_pb2.Refusal:
-        """A refusal that names the leader's node and epoch."""
+        """Return a refusal that names the leader's node and epoch, so that the router can retry there."""
         leader = self.nodes.get(self.replica.leader, 0)
         return Refusal(reason=reason, leader_node=leader, epoch=self.replica.epoch, schema_version=schema_version)
 
     def not_serving(self) -> common_pb2.Refusal:
-        """The refusal from a non-leader, or from a leader that cannot serve now."""
+        """Return the refusal for a replica that lacks its encryption keys, does not lead, or cannot serve yet."""
         if (keys := self.store.keys).missing and keys.record is not None:
             reason, detail = self._context.keys.why_missing(keys.record.keys)
             refusal = self.refusal(reason)
@@ -106,13 +115,16 @@ class HostedReplica:
         return self.refusal(Refusal.NOT_READY if self.replica.role == "leader" else Refusal.NOT_LEADER)
 
     def may_read(self) -> bool:
-        """Whether the applied state is the newest: no other replica leads, and it has every answered write."""
+        """Apply the committed entries, and return whether a strong read may be served.
+
+        It may if no other replica can lead and the store has every answered write.
+        """
         self.applying.flush()
-        is_whole = self.answers.left_up_to <= self.partition.applied.position and self.health.serves
-        return is_whole and not self.locked and self.replica.may_read(self._context.clock.boottime())
+        is_current = self.answers.released_up_to <= self.partition.applied.position and self.health.serves
+        return is_current and not self.locked and self.replica.may_read(self._context.clock.boottime())
 
     def holds_lease(self) -> bool:
-        """Whether this replica serves and no other can lead."""
+        """Return whether this replica is a serving leader and no other can lead."""
         return self.replica.may_read(self._context.clock.boottime())
 
     @property
@@ -126,12 +138,12 @@ class HostedReplica:
         self.perform(self.replica.snapshots.lose_state(self._context.clock.boottime()))
 
     def state_restored(self, parent: PartitionMachine | None = None) -> None:
-        """The rebuilt store is in place: resume applying the log. `parent`: the state that it was derived from."""
+        """Resume applying the log after a local rebuild of the store. `parent`: the state that it was derived from."""
         self.state_replaced(parent)
         self.perform(self.replica.snapshots.restored(self.store.applied().position))
 
     def state_replaced(self, parent: PartitionMachine | None = None) -> None:
-        """The store now holds another state, from a snapshot."""
+        """Start over with a new state machine, now that the store holds a snapshot's or a rebuilt state."""
         self.applying.clear()
         self.change_health(Rebuilt(self.replica.epoch_at(self.replica.commit) or 0, self.replica.commit))
         self._replace_machine(parent)
@@ -154,7 +166,7 @@ class HostedReplica:
         self.events.damaged(self, Damage.ROW if isinstance(error, CorruptItem) else Damage.STORE, str(error))
 
     def lock_if_keyless(self) -> None:
-        """Lock the replica if it lacks its keys. Writes that it has proposed are still answered when they commit."""
+        """Lock the replica if it lacks its encryption keys. Writes already proposed are answered when they commit."""
         if self.store.keys.missing and not self.locked:
             self._replace_machine(self.partition)
 
@@ -170,6 +182,7 @@ class HostedReplica:
         self._context.touched.add(self.partition_id)
 
     def _replace_machine(self, parent: PartitionMachine | None) -> None:
+        """Create a new state machine over the store, and notify those that depend on the old one."""
         self.touch()
         try:
             self.partition = self._context.machine(self.store, parent)
@@ -184,7 +197,7 @@ class HostedReplica:
             self.keys = birth.keys
         self.partition.items.meter = self.meter
         self.events.changed(self)
-        self._tell_watchers()
+        self._notify_watchers()
         if committed_seal(self.partition) is not None:
             self.events.sealed(self)
 
@@ -209,7 +222,7 @@ class HostedReplica:
         self.nodes.update(nodes)
 
     def node_of(self, replica: int) -> int:
-        """The node that holds it, 0 if that is not known."""
+        """Return the node that holds this replica id, or 0 if that is not known."""
         return self.nodes.get(replica, 0)
 
     def drop(self) -> None:
@@ -223,7 +236,7 @@ class HostedReplica:
         self.applying.clear()
 
     def want_schema(self, table: Table) -> None:
-        """The catalog's description of the table; a leader that serves an older one writes it to the log."""
+        """Record the catalog's definition of the table. A leader that has an older one writes it to the log."""
         self.wanted_schema = table
         if not self.replica.log_only:
             self.store.keys.learn(table)
@@ -246,15 +259,18 @@ class HostedReplica:
             self.propose_gathered()
 
     def step(self, message: Message) -> None:
-        """A message from another replica."""
+        """Process a message from another replica."""
         self.perform(self.replica.step(message, self._context.clock.boottime()))
 
     def step_append(self, append: Append, framed: bytes, reply: Callable[[AppendReply | None], None]) -> None:
-        """Process the leader's entries and their wire bytes. `reply` is called once, when the reply may be sent."""
+        """Process a leader's Append. `framed`: its entries as encoded on the wire, which is also the log's format.
+
+        `reply` is called once: with the acknowledgement after the flush, or at once with None if there is none.
+        """
         effects = self.replica.step(append, self._context.clock.boottime())
         answers = [message for message in effects.send_after_flush if isinstance(message, AppendReply)]
-        whole = len(effects.append) == len(append.entries)
-        self.perform(effects, framed if whole else None)
+        has_all_entries = len(effects.append) == len(append.entries)
+        self.perform(effects, framed if has_all_entries else None)
         if answers:
             self._context.flusher.after_flush(partial(reply, answers[0]))
         else:
@@ -303,17 +319,17 @@ class HostedReplica:
             context.tasks.essential(self._load(*effects.load))
         if effects.install is not None:
             events.install(self)
-        if self.replica.role == "leader" and self.replica.commit != self._commit_told:
-            self._commit_told = self.replica.commit
+        if self.replica.role == "leader" and self.replica.commit != self._reported_commit:
+            self._reported_commit = self.replica.commit
             events.committed(self)
         events.watch(self)
 
     def log_flushed(self, position: int, epoch: int) -> None:
-        """FlushListener: this replica's log is durable up to `position`."""
+        """Report to the core that this replica's log is durable up to `position`. The flusher calls it."""
         self.perform(self.replica.flushed(position, epoch))
 
     async def _load(self, first_position: int, last_position: int) -> None:
-        """After a restart: committed entries that are not in memory come from the node's own log."""
+        """Read committed entries that are not in memory from the node's log, as after a restart, for the core."""
         try:
             entries = await self._context.reader.read(self.partition_id, first_position, LOAD_BYTES)
         except LogCorrupt as error:
@@ -329,13 +345,17 @@ class HostedReplica:
         self.perform(self.replica.loaded(tuple(entry for entry in entries if entry.position <= last_position)))
 
     def _apply(self, entries: tuple[Entry, ...]) -> None:
+        """Queue committed entries for the store, and send their replies without waiting for it.
+
+        A leader that is short of space or cannot apply tries to write the store first.
+        """
         if self.dropped:  # a flush may end after the drop, which discarded the entries before these
             return
         self.applying.entries += entries
         if self.replica.role == "leader" and (self._context.short_of_space or self.applying.paused):
             self.applying.flush()  # a long apply would block reads, so finish it before replying
         else:
-            self.answers.leave_up_to(entries[-1].position)
+            self.answers.release_up_to(entries[-1].position)
             is_awaited = self.partition.readers.are_urgent or bool(self.watchers)
             soon = self.replica.role == "leader" and (is_awaited or not self.serving)
             soon |= self._context.stale_reads.active  # an injected lag counts from the apply
@@ -355,6 +375,7 @@ class HostedReplica:
             apply_entries(self.partition, [entry for entry in entries if entry.position > applied], space, leads=leads)
 
     def _cannot_apply(self, error: BaseException) -> None:
+        """Handle a failed write to the store: repair damage, wait for space, or have the node stop."""
         if isinstance(error, DAMAGE):
             self.events.damaged(self, Damage.STORE, f"its store cannot be written ({error})")
         elif isinstance(error, StoreFull):
@@ -363,8 +384,9 @@ class HostedReplica:
             self.events.apply_later(self, soon=True)  # the applier hits the same error and stops the node
 
     def _applied_to(self, position: int) -> None:
+        """Notify the core and all that wait, now that the store has the entries up to `position`."""
         self.steps += 1
-        self.answers.leave_up_to(position)
+        self.answers.release_up_to(position)
         if self.health is not WHOLE:
             self.set_health(self.health)
         self.perform(self.replica.applied_to(position))
@@ -374,9 +396,9 @@ class HostedReplica:
         if self.feeds_readers:
             self.events.changed(self)
         if self.watchers:
-            self._tell_watchers()
+            self._notify_watchers()
 
-    def _tell_watchers(self) -> None:
+    def _notify_watchers(self) -> None:
         watchers, self.watchers = self.watchers, {}
         for watcher in watchers.values():
             watcher()
@@ -396,7 +418,7 @@ class HostedReplica:
         self.payloads.clear()
         self.partition.abandon()
         self.answers.refuse_all(self.refusal(Refusal.NOT_LEADER))
-        self._tell_watchers()
+        self._notify_watchers()
 
     @property
     def serving(self) -> bool:

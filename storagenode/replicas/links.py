@@ -1,9 +1,13 @@
 """The outgoing link to one peer node: two lanes of appends, and one for votes and heartbeats.
 
-A lane is one stream with one batch in flight. Entries of all partitions that arrive during a send form the next batch,
-because on few cores larger messages cost less than more messages. The live lane carries new entries. The bulk lane
-carries old entries read from the log, so that a lagging follower delays nothing else. Votes and heartbeats travel with
-the live lane, in order with its entries, unless it has a large batch in flight. Then they take the control lane.
+`Peers` keeps one `PeerLink` per node. A leader calls `wake` when it has something for a follower there, and the link
+collects the Append when it can send. Replies come back on the same stream. A *frame* is one message on a stream.
+
+A *lane* is one stream with one batch in flight. Entries of all partitions that arrive during a send form the next
+batch, because on few cores larger messages cost less than more messages. The live lane carries new entries. The bulk
+lane carries old entries read from the log, so that a lagging follower delays nothing else. Votes and heartbeats
+(*beats*) travel with the live lane, in order with its entries, unless large batches are in flight. Then they take the
+control lane.
 """
 
 from __future__ import annotations
@@ -27,46 +31,47 @@ METHOD = "Peer/Replicate"
 CONTROL_METHOD = "Peer/Control"
 BATCH_BYTES = 1 << 20
 LARGE_BYTES = 32 << 10
+"""From this size on, a batch is large: its timeout adapts, and votes and heartbeats avoid waiting behind it."""
 PARTITIONS_PER_TURN = 256
 """The most partitions that one frame carries, or one turn of the event loop steps: beats must get through between."""
-RECONNECT_SECONDS = 0.1
-SILENT_SECONDS = 2.0
+RECONNECT_INTERVAL_S = 0.1
+SILENCE_TIMEOUT_S = 2.0
 """Reconnect to a peer that is silent for this long. A network failure can drop a stream without an error."""
 REPLY_TIMEOUT_S = 3.0
 """Reconnect a lane whose batch is unanswered for this long, even if the other lane works, or it stays blocked."""
 LARGE_REPLY_TIMEOUT_MAX_S = 24.0
-"""A large batch may be slow and not lost. Its time doubles up to this, or it would be sent again forever."""
+"""A large batch may be slow and not lost. Its timeout doubles up to this, or it would be sent again forever."""
 
 
 class LinkListener(Protocol):
     """Addresses and checks the frames of a link, and receives its events."""
 
     def frame(self, to_node: int) -> replication_pb2.PeerFrame:
-        """An empty frame addressed to that node."""
+        """Return an empty frame addressed to that node."""
         ...
 
     def connected(self, link: PeerLink) -> None:
-        """A new stream was opened."""
+        """Handle the opening of a new stream on any lane."""
         ...
 
     def lane_changed(self, link: PeerLink) -> None:
-        """A lane reconnected. Batches in flight may be lost, and queued ones can now be sent."""
+        """Handle a new stream on an append lane. Batches in flight may be lost, and queued ones can now be sent."""
         ...
 
     def has_control_lanes(self) -> bool:
-        """Whether the cluster's feature level allows them."""
+        """Return whether the cluster's feature level allows control lanes."""
         ...
 
     def not_followed(self, link: PeerLink, partitions: tuple[int, ...]) -> None:
-        """That node answered a beat without following these partitions."""
+        """Handle a beat's reply which says that the node does not follow these partitions' leaders."""
         ...
 
     def accepts(self, frame: replication_pb2.PeerFrame) -> bool:
-        """Whether the frame is for this node's current incarnation and from a known incarnation of its sender."""
+        """Return whether the frame is for this node's current incarnation, and not from an old one of its sender."""
         ...
 
     def hosted(self, partition: int, replica: int) -> HostedReplica | None:
-        """The replica on this node, if it is (still) here under this id."""
+        """Return the partition's replica on this node, if it is still here under this id."""
         ...
 
     def fetch(self, link: PeerLink, hosted: HostedReplica, fetch: Fetch) -> None:
@@ -75,7 +80,11 @@ class LinkListener(Protocol):
 
 
 class AppendLane:
-    """One stream, one batch in flight. `collect` makes the next batch, or nothing."""
+    """One stream to the peer, which reconnects by itself and has at most one batch of appends in flight.
+
+    Single frames, such as votes and beats, do not wait for the batch's reply. `collect` returns the next batch, which
+    may be empty.
+    """
 
     def __init__(self, link: PeerLink, collect: Callable[[], list[OutgoingAppend]], method: str = METHOD) -> None:
         self.bytes_in_flight = 0
@@ -83,18 +92,18 @@ class AppendLane:
         self._link = link
         self._collect = collect
         self._stream: Stream | None = None
-        self._is_new = True
-        self._frames: list[bytes] = []
-        self._votes: replication_pb2.PeerFrame | None = None
+        self._is_first_attempt = True  # until the first connection fails or ends
+        self._frames: list[bytes] = []  # encoded frames that wait to be sent
+        self._votes: replication_pb2.PeerFrame | None = None  # the frame that is collecting votes
         self._vote_count = 0
         self._sender: Sender | None = None
-        self._sequence = 0
-        self._in_flight = False
+        self._sequence = 0  # the number of the last batch
+        self._is_in_flight = False
         self._sent_at = 0.0
-        self._large_seconds = REPLY_TIMEOUT_S  # the time that a large batch gets
+        self._large_timeout_s = REPLY_TIMEOUT_S  # the time that a large batch gets
         self.round_trip = 0.0
-        self._collecting = False
-        self._carried: dict[int, tuple[int, int]] = {}
+        self._is_batch_requested = False
+        self._carried: dict[int, tuple[int, int]] = {}  # of the last batch: (local, remote replica) by partition
 
     @property
     def is_open(self) -> bool:
@@ -102,18 +111,18 @@ class AppendLane:
         return self._stream is not None
 
     def push(self, frame: replication_pb2.PeerFrame) -> None:
-        """Send this frame as soon as may be; it is lost when the peer is not connected."""
+        """Send this frame as soon as possible. It is dropped if the peer is not connected."""
         if self._stream is not None:
-            self._close_votes()
+            self._finish_vote_frame()
             self._frames.append(frame.SerializeToString())
             self._wake()
 
     def push_vote(self, partition: int, message: Message) -> None:
-        """As `push`, in one frame with the other votes and orders of this turn of the event loop.
+        """Send a vote request, vote reply or hand-over, in one frame with the others of this turn of the event loop.
 
         One frame waits for the first connection: a new partition may be the first that the two nodes share.
         """
-        if self._stream is None and (self._frames or not self._is_new):
+        if self._stream is None and (self._frames or not self._is_first_attempt):
             return
         if self._votes is None:
             self._votes = self._link.frame()
@@ -129,17 +138,17 @@ class AppendLane:
             raise AssertionError(f"{type(message).__name__} travels with the appends")
         self._vote_count += 1
         if self._vote_count == PARTITIONS_PER_TURN:
-            self._close_votes()
+            self._finish_vote_frame()
 
-    def _close_votes(self) -> None:
+    def _finish_vote_frame(self) -> None:
         if self._votes is not None:
             self._votes.stamp = self._link.frame().stamp  # it must count the flush of the last vote
             self._frames.append(self._votes.SerializeToString())
             self._votes, self._vote_count = None, 0
 
-    def kick(self) -> None:
-        """There may be something to collect."""
-        self._collecting = True
+    def request_batch(self) -> None:
+        """Have `collect` called as soon as no batch is in flight."""
+        self._is_batch_requested = True
         self._wake()
 
     def answered(self, sequence: int) -> dict[int, tuple[int, int]] | None:
@@ -147,29 +156,29 @@ class AppendLane:
 
         Otherwise returns (local replica, remote replica) for each partition in the batch.
         """
-        if not self._in_flight or sequence != self._sequence:
+        if not self._is_in_flight or sequence != self._sequence:
             return None
         self.round_trip = self._link.now() - self._sent_at
-        self._allow_twice(self.round_trip)
-        self._in_flight, self.bytes_in_flight = False, 0
-        self.kick()
+        self._adapt_large_timeout(self.round_trip)
+        self._is_in_flight, self.bytes_in_flight = False, 0
+        self.request_batch()
         return self._carried
 
-    def look_after(self, now: float) -> None:
+    def check_timeout(self, now: float) -> None:
         """Reconnect if the batch in flight has timed out."""
-        seconds = self._large_seconds if self.bytes_in_flight >= LARGE_BYTES else REPLY_TIMEOUT_S
-        if self._in_flight and self.is_open and now - self._sent_at > seconds:
+        timeout_s = self._large_timeout_s if self.bytes_in_flight >= LARGE_BYTES else REPLY_TIMEOUT_S
+        if self._is_in_flight and self.is_open and now - self._sent_at > timeout_s:
             self._sent_at = now
-            self._allow_twice(seconds)
+            self._adapt_large_timeout(timeout_s)
             self.reset()
 
-    def _allow_twice(self, seconds: float) -> None:
-        """If the batch in flight is large, the next large one gets twice its time."""
+    def _adapt_large_timeout(self, seconds: float) -> None:
+        """If the batch in flight is large, set the next large one's timeout to twice `seconds`, within limits."""
         if self.bytes_in_flight >= LARGE_BYTES:
-            self._large_seconds = min(max(2 * seconds, REPLY_TIMEOUT_S), LARGE_REPLY_TIMEOUT_MAX_S)
+            self._large_timeout_s = min(max(2 * seconds, REPLY_TIMEOUT_S), LARGE_REPLY_TIMEOUT_MAX_S)
 
     def reset(self) -> None:
-        """Reconnect."""
+        """Close the stream, so that `run` reconnects."""
         if self._stream is not None:
             self._stream.close()
 
@@ -183,7 +192,7 @@ class AppendLane:
                 await self._link.pause()
                 continue
             self._link.connected()
-            self._in_flight, self.bytes_in_flight = False, 0
+            self._is_in_flight, self.bytes_in_flight = False, 0
             self._sender = Sender(self._stream, self._messages, self._stream.close)
             if self._method == METHOD:
                 self._link.changed()
@@ -198,8 +207,8 @@ class AppendLane:
             await self._link.pause()
 
     def _disconnected(self) -> None:
-        self._stream, self._is_new = None, False
-        self._close_votes()
+        self._stream, self._is_first_attempt = None, False
+        self._finish_vote_frame()
         self._frames.clear()
 
     def _wake(self) -> None:
@@ -207,14 +216,14 @@ class AppendLane:
             self._sender.wake()
 
     def _messages(self) -> list[bytes]:
-        """What is to be sent now: single frames, and the next batch if none is in flight."""
-        self._close_votes()
+        """Return what the sender is to send now: single frames, and the next batch if none is in flight."""
+        self._finish_vote_frame()
         messages, self._frames = self._frames, []
-        if self._collecting and not self._in_flight:
-            self._collecting = False
+        if self._is_batch_requested and not self._is_in_flight:
+            self._is_batch_requested = False
             if appends := self._collect():
                 self._sequence += 1
-                self._in_flight = True
+                self._is_in_flight = True
                 self._sent_at = self._link.now()
                 self._carried = {append.partition: (append.from_replica, append.to_replica) for append, _ in appends}
                 messages.append(serialized(self._link.frame(), self._sequence, appends))
@@ -223,7 +232,7 @@ class AppendLane:
 
 
 class PeerLink:
-    """Everything that this node sends to one other."""
+    """Sends this node's appends, votes and beats to one other node, and passes the replies to the replicas."""
 
     def __init__(
         self, listener: LinkListener, clock: Clock, transport: Transport, node: int, address: str, beats: LeaderBeats
@@ -242,16 +251,16 @@ class PeerLink:
         self._bulk = AppendLane(self, self._collect_bulk)
         self._control = AppendLane(self, list, CONTROL_METHOD)
         self._needs_control = asyncio.Event()
-        self._dirty: dict[HostedReplica, int] = {}
-        self._unanswered: dict[int, tuple[int, int]] = {}  # as `AppendLane.answered` returns them
-        self._fetching: set[HostedReplica] = set()
-        self._fetched: list[tuple[HostedReplica, Append]] = []
+        self._queued: dict[HostedReplica, int] = {}  # leaders with something to send, and their follower's id
+        self._unanswered: dict[int, tuple[int, int]] = {}  # appends that got no reply, in the form of `_carried`
+        self._fetching: set[HostedReplica] = set()  # leaders whose old entries are being read or sent
+        self._fetched: list[tuple[HostedReplica, Append]] = []  # the next batch of the bulk lane
         self._silent_since: float | None = None  # when the oldest unanswered beat was sent
-        self._enrolled_something = False
+        self._last_beat_had_leaders = False
 
     @property
     def round_trip(self) -> float:
-        """The seconds until the last live batch was acknowledged."""
+        """The seconds that the last live batch took to be acknowledged."""
         return self._live.round_trip
 
     async def run(self) -> None:
@@ -263,7 +272,7 @@ class PeerLink:
         await self._control.run()
 
     def _urgent_lane(self) -> AppendLane:
-        """The lane on which a frame waits behind no entries. The control lane opens with the first large batch."""
+        """Return the lane for votes and beats. The control lane is opened when a large batch first calls for it."""
         if self._live.bytes_in_flight + self._bulk.bytes_in_flight < LARGE_BYTES:
             return self._live
         if self._listener.has_control_lanes():
@@ -273,36 +282,36 @@ class PeerLink:
     # --- sending ---
 
     def wake(self, hosted: HostedReplica, peer: int) -> None:
-        """There is something for replica `peer`, which is on that node."""
+        """Queue the leader `hosted` for the next live batch: it has something for replica `peer` on that node."""
         if hosted not in self._fetching:
-            self._dirty[hosted] = peer
-            self._live.kick()
+            self._queued[hosted] = peer
+            self._live.request_batch()
 
     def send(self, hosted: HostedReplica, message: Message) -> None:
-        """Send a vote or an order after this turn of the event loop."""
+        """Send a vote request, vote reply or hand-over after this turn of the event loop."""
         self._urgent_lane().push_vote(hosted.partition_id, message)
 
-    def greet(self, *, asks: bool) -> None:
-        """Send a frame for the sake of its stamp. `asks`: the peer is to send one back."""
+    def greet(self, *, wants_reply: bool) -> None:
+        """Send an empty frame for its stamp, which carries the counts of flushes (`replication/roll_call.py`)."""
         if (lane := self._urgent_lane()).is_open:
             frame = self.frame()
-            if asks:
+            if wants_reply:
                 frame.roll_call = True
             lane.push(frame)
 
     def is_queued(self, hosted: HostedReplica) -> bool:
-        """Whether the replica already waits for its place in a batch."""
-        return hosted in self._dirty
+        """Return whether the replica already waits for its place in a batch."""
+        return hosted in self._queued
 
     def beat(self, stalled: float = 0.0) -> None:
         """Send the next heartbeat; reconnect after a long silence, not counting `stalled` seconds of this node."""
         now = self.now()
-        self._live.look_after(now - stalled)
-        self._bulk.look_after(now - stalled)
+        self._live.check_timeout(now - stalled)
+        self._bulk.check_timeout(now - stalled)
         beat = self.beats.beat(now)
-        if not beat.enrolled and not self._enrolled_something:
+        if not beat.enrolled and not self._last_beat_had_leaders:
             return
-        self._enrolled_something = bool(beat.enrolled)
+        self._last_beat_had_leaders = bool(beat.enrolled)
         frame = self.frame()
         frame.beat.sequence = beat.sequence
         frame.beat.enrolled = beat.enrolled
@@ -310,29 +319,30 @@ class PeerLink:
         self._urgent_lane().push(frame)
         if self._silent_since is None:
             self._silent_since = now  # silence counts only while a reply is outstanding
-        elif now - self._silent_since > SILENT_SECONDS + stalled:
+        elif now - self._silent_since > SILENCE_TIMEOUT_S + stalled:
             self._silent_since = now
             self._live.reset()
             self._bulk.reset()
             self._control.reset()
 
     def _collect_live(self) -> list[OutgoingAppend]:
+        """Build the next live batch from the queued leaders. Start a log read for each that must send old entries."""
         appends: list[OutgoingAppend] = []
         room = BATCH_BYTES
-        while self._dirty and room > 0 and len(appends) < PARTITIONS_PER_TURN:
-            hosted = next(iter(self._dirty))
-            made = hosted.replica.sending.append_for(self._dirty.pop(hosted), room)
-            if isinstance(made, Fetch):
+        while self._queued and room > 0 and len(appends) < PARTITIONS_PER_TURN:
+            hosted = next(iter(self._queued))
+            outgoing = hosted.replica.sending.append_for(self._queued.pop(hosted), room)
+            if isinstance(outgoing, Fetch):
                 self._fetching.add(hosted)
-                self._listener.fetch(self, hosted, made)
-            elif made is not None:
-                append = append_to_wire(hosted.partition_id, made)
+                self._listener.fetch(self, hosted, outgoing)
+            elif outgoing is not None:
+                append = append_to_wire(hosted.partition_id, outgoing)
                 appends.append(append)
                 room -= len(append.entries)
         if appends:
             self.sends_large_batches = room < BATCH_BYTES // 2
-        if self._dirty:
-            self._live.kick()
+        if self._queued:
+            self._live.request_batch()
         return appends
 
     def _collect_bulk(self) -> list[OutgoingAppend]:
@@ -340,17 +350,17 @@ class PeerLink:
         return [append_to_wire(hosted.partition_id, append) for hosted, append in fetched]
 
     def fetched(self, hosted: HostedReplica, append: Append | None) -> None:
-        """Old entries were read; they go by the bulk lane."""
+        """Send old entries, which were read from the log, on the bulk lane. None: there is nothing to send."""
         if append is None:
             self._fetching.discard(hosted)
             return
         self._fetched.append((hosted, append))
-        self._bulk.kick()
+        self._bulk.request_batch()
 
     # --- receiving ---
 
     def receive(self, frame: replication_pb2.PeerFrame, lane: AppendLane) -> None:
-        """An answer on one of the lanes."""
+        """Process a frame that came back on one of the lanes: the reply to a beat or to a batch."""
         if not self._listener.accepts(frame):
             return
         self._silent_since = None
@@ -364,13 +374,17 @@ class PeerLink:
             self._take_answer(frame.appended, lane)
 
     def _retry_unanswered(self, unfollowed: frozenset[int]) -> None:
-        """A replica that began to follow just after it ignored an Append never asks for another one."""
+        """Resend the ignored Appends of the partitions that the peer now follows.
+
+        A replica that began to follow just after it ignored an Append would never ask for another one.
+        """
         unanswered, self._unanswered = self._unanswered, {}
         for partition, (replica, peer) in unanswered.items():
             if partition not in unfollowed and (hosted := self._listener.hosted(partition, replica)) is not None:
                 self.wake(hosted, peer)
 
     def _take_answer(self, answer: replication_pb2.AppendBatchReply, lane: AppendLane) -> None:
+        """Pass a batch's acknowledgements to their leaders, and note the Appends that got none."""
         carried = lane.answered(answer.sequence)
         if carried is None:
             return
@@ -390,29 +404,28 @@ class PeerLink:
                 self._unanswered[partition] = replica, peer
 
     def changed(self) -> None:
-        """A lane has a new stream: what was in flight on the old one may not have arrived."""
+        """Start over after an append lane got a new stream: what was in flight on the old one may be lost."""
         self._fetched.clear()
         self._fetching.clear()
         self._listener.lane_changed(self)
-        self._live.kick()
+        self._live.request_batch()
 
     def connected(self) -> None:
-        """A stream was opened, possibly to a new incarnation of the node."""
+        """Note that a stream was opened, possibly to a new incarnation of the node."""
         self._silent_since = None
         self._listener.connected(self)
 
     def now(self) -> float:
-        """The node's clock."""
         return self._clock.boottime()
 
     def frame(self) -> replication_pb2.PeerFrame:
-        """An empty frame for that node."""
+        """Return an empty frame addressed to that node."""
         return self._listener.frame(self.node)
 
     async def open(self, method: str) -> Stream:
-        """A new stream. Raises TransportError."""
+        """Open a new stream to that node. Raises TransportError."""
         return await self._transport.open_stream(self.address, method)
 
     async def pause(self) -> None:
         """Wait before reconnecting."""
-        await asyncio.sleep(RECONNECT_SECONDS)
+        await asyncio.sleep(RECONNECT_INTERVAL_S)

@@ -1,4 +1,11 @@
-"""Manages this node's peers: outgoing links, heartbeats in both directions, and incoming frames."""
+"""Manages this node's peers: outgoing links, heartbeats (*beats*) in both directions, and incoming frames.
+
+A *frame* is one message between two nodes, with the appends, votes or beat of many partitions. `links.py` sends this
+node's frames; `Peers.serve` receives those of other nodes and passes their content to the replicas.
+
+Every frame names the *incarnations* of both nodes, which rise with each start. It also carries a *stamp* for the roll
+call, which detects a node that has lost flushed data (`replication/roll_call.py`).
+"""
 
 from __future__ import annotations
 
@@ -31,12 +38,14 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
 
 INCARNATION_SHIFT = 32
-GREET_SECONDS = 0.5
-EARLY_VOTES_MAX, EARLY_VOTES_EACH = 1024, 8
+"""Beat numbers start at the incarnation shifted by this, so that they rise across restarts."""
+GREET_INTERVAL_S = 0.5
+EARLY_VOTES_MAX, EARLY_VOTES_PER_PARTITION = 1024, 8
+"""Limits on what is kept for replicas that are not open yet: partitions, and messages for each."""
 
 
 class Outbox:
-    """Frames that leave in order on one stream."""
+    """Sends the replies on one incoming stream, in order."""
 
     def __init__(self, stream: Stream) -> None:
         self._frames: list[bytes] = []
@@ -48,7 +57,7 @@ class Outbox:
         self._sender.wake()
 
     def close(self) -> None:
-        """Send no more."""
+        """Stop sending."""
         self._sender.close()
 
     def _messages(self) -> list[bytes]:
@@ -66,18 +75,18 @@ class InboundBatch:
         self._outbox = outbox
         self._frame = frame
         self._frame.appended.sequence = sequence
-        self._awaited = appends
+        self._replies_left = appends
 
     def stateless(self, partition: int) -> None:
         """Add to the answer that the partition's replica has no state."""
         self._frame.appended.stateless.append(partition)
 
     def reply(self, partition: int, reply: AppendReply | None) -> None:
-        """One partition's acknowledgement; None when its replica has nothing to say."""
+        """Add one partition's acknowledgement, or None if it has none. Send the frame after the last partition."""
         if reply is not None:
             self._frame.appended.appended.append(convert.append_reply_to_wire(partition, reply))
-        self._awaited -= 1
-        if self._awaited == 0:
+        self._replies_left -= 1
+        if self._replies_left == 0:
             self._frame.stamp = self._roll_call.stamp(self._frame.to_node)  # it must count the flush that just ended
             self._outbox.push(self._frame)
 
@@ -102,7 +111,7 @@ class Peers:
         witness: Witness,
     ) -> None:
         self._witness, self._roll_call = witness, witness.roll_call
-        self._told: dict[int, int] = {}  # the count of flushes in the last frame, by node
+        self._sent_flushes: dict[int, int] = {}  # the count of flushes in the last frame, by node
         self._greet_at = NEVER
         self.has_control_lanes = has_control_lanes
         self.leads: dict[int, LeaderBeats] = {}
@@ -120,14 +129,14 @@ class Peers:
         self._identity = identity
         self._timing = timing
         self._random = random
-        self._places: dict[int, NodePlace] = {}
-        self._met: set[int] = set()
+        self._places: dict[int, NodePlace] = {}  # the addresses of all known nodes
+        self._met: set[int] = set()  # the nodes that need a link
         self._links: dict[int, PeerLink] = {}
-        self._running: dict[int, asyncio.Task[None]] = {}
+        self._link_tasks: dict[int, asyncio.Task[None]] = {}
         self._incarnations: dict[int, int] = {}  # the newest known incarnation, by node
         self._addressed: dict[int, int] = {}  # the incarnation on the current connection, by node
         self._newest_beats: dict[int, int] = {}  # their sequence numbers, by node
-        self._early_votes: dict[int, deque[Message]] = {}
+        self._early_votes: dict[int, deque[Message]] = {}  # by partition whose replica is not open yet
         self._early_leaders: dict[int, int] = {}  # by partition: the first leader whose entries came too early
 
     # --- known nodes ---
@@ -157,7 +166,7 @@ class Peers:
             self.follows[place.id] = FollowerBeats(self._timing, self._random)
         link = PeerLink(self, self._clock, self._transport, place.id, place.address, self.leads[place.id])
         self._links[place.id] = link
-        self._running[place.id] = self._tasks.essential(link.run())
+        self._link_tasks[place.id] = self._tasks.essential(link.run())
 
     def forget(self, node: int) -> None:
         """Close the link to this node. Lease promises in both directions are kept."""
@@ -167,25 +176,25 @@ class Peers:
     def _disconnect(self, node: int) -> None:
         self._links.pop(node, None)
         self.short_nodes.discard(node)
-        if (task := self._running.pop(node, None)) is not None:
+        if (task := self._link_tasks.pop(node, None)) is not None:
             task.cancel()
 
     def link(self, node: int) -> PeerLink | None:
-        """The link to this node."""
+        """Return the link to this node, or None if there is none."""
         return self._links.get(node)
 
     def last_heard(self, node: int) -> float:
-        """When that node last answered a beat."""
+        """Return when that node last answered a beat."""
         beats = self.leads.get(node)
         return NEVER if beats is None else beats.last_answer_at
 
     def lacks_state(self, hosted: HostedReplica, peer: int) -> bool:
-        """Whether replica `peer` had no state, or was locked or damaged, when it last answered this node."""
+        """Return whether replica `peer` had no state, or was locked or damaged, when it last answered this node."""
         link = self._links.get(hosted.node_of(peer))
         return link is not None and hosted.partition_id in link.stateless
 
     def address_of(self, node: int) -> str | None:
-        """Where that node listens."""
+        """Return the address on which that node listens, if it is known."""
         place = self._places.get(node)
         return None if place is None else place.address
 
@@ -198,23 +207,26 @@ class Peers:
         for link in self._links.values():
             link.beat(stalled)
         if now >= self._greet_at or self._roll_call.is_waiting:
-            self._greet_at = now + GREET_SECONDS
+            self._greet_at = now + GREET_INTERVAL_S
             for link in self._links.values():
                 self._greet(link)
 
     def _greet(self, link: PeerLink) -> None:
-        """Two followers exchange no other frames, yet each should witness the other's flushes."""
-        asks = not self._roll_call.admits((link.node,))
-        if asks or self._told.get(link.node) != self._roll_call.flushes:
-            link.greet(asks=asks)
+        """Send a stamp if the peer lacks this node's latest count of flushes, or has yet to answer the roll call.
+
+        Two followers exchange no other frames, yet each should witness the other's flushes.
+        """
+        wants_reply = not self._roll_call.admits((link.node,))
+        if wants_reply or self._sent_flushes.get(link.node) != self._roll_call.flushes:
+            link.greet(wants_reply=wants_reply)
 
     def admits(self, hosted: HostedReplica) -> bool:
-        """Whether the replica may take messages: after a start, the nodes of its other voters must answer first."""
+        """Return whether the replica may take messages: after a start, its other voters' nodes must answer first."""
         replica = hosted.replica
         return self._roll_call.admits(hosted.node_of(voter) for voter in replica.voters if voter != replica.replica)
 
     def overdue(self) -> list[int]:
-        """Partitions whose leader has been silent for their election timeout."""
+        """Return the partitions whose leader has been silent for their election timeout."""
         now = self._clock.boottime()
         due_by = now - self.lateness.extension(now)
         return [partition for beats in self.follows.values() for partition in beats.overdue(due_by)]
@@ -222,8 +234,8 @@ class Peers:
     # --- LinkListener ---
 
     def frame(self, to_node: int) -> replication_pb2.PeerFrame:
-        """An empty frame addressed to that node."""
-        self._told[to_node] = self._roll_call.flushes
+        """Return an empty frame addressed to that node."""
+        self._sent_flushes[to_node] = self._roll_call.flushes
         return replication_pb2.PeerFrame(
             cluster_id=self._identity.cluster_id,
             from_node=self._identity.node,
@@ -235,7 +247,11 @@ class Peers:
         )
 
     def accepts(self, frame: replication_pb2.PeerFrame) -> bool:
-        """Whether the frame is for this node's current incarnation and not from an old incarnation of its sender."""
+        """Return whether the frame is for this node's current incarnation, and not from an old one of its sender.
+
+        Also checks its stamp. For an accepted frame, it links to the sender, and records its incarnation and whether it
+        is short of space.
+        """
         mine = self._identity
         if not (self._is_addressed(frame) and self._roll_call.hear(frame.from_node, frame.stamp)):
             return False
@@ -256,7 +272,7 @@ class Peers:
         return frame.cluster_id == self._identity.cluster_id and frame.to_node == self._identity.node
 
     def hosted(self, partition: int, replica: int) -> HostedReplica | None:
-        """The replica on this node, if it is here under this id."""
+        """Return the partition's replica on this node, if it is here under this id."""
         hosted = self._replicas.get(partition)
         return hosted if hosted is not None and hosted.replica.replica == replica else None
 
@@ -265,20 +281,20 @@ class Peers:
         self._fetcher.fetch(link, hosted, fetch)
 
     def connected(self, link: PeerLink) -> None:
-        """A new stream may lead to a new incarnation of the node."""
+        """Forget what was sent to the node and greet it, because a new stream may lead to a new incarnation."""
         self._addressed.pop(link.node, None)
-        self._told.pop(link.node, None)
+        self._sent_flushes.pop(link.node, None)
         self._greet(link)
 
     def lane_changed(self, link: PeerLink) -> None:
-        """A lane reconnected. Treat all unacknowledged entries as lost."""
+        """Probe every follower on that node again: after a reconnect, unacknowledged entries count as lost."""
         for hosted in self._replicas:
             if hosted.replica.role == "leader" and (peer := replica_on(hosted, link.node)) is not None:
                 hosted.replica.sending.lane_broken(peer)
                 link.wake(hosted, peer)
 
     def not_followed(self, link: PeerLink, partitions: tuple[int, ...]) -> None:
-        """That node answered a beat without following these partitions of ours."""
+        """Send an Append to each of these partitions' replicas on that node, which do not follow the leader here."""
         for partition in partitions:
             hosted = self._replicas.get(partition)
             peer = None if hosted is None or link.is_queued(hosted) else replica_on(hosted, link.node)
@@ -288,7 +304,7 @@ class Peers:
     # --- frames that arrive ---
 
     async def serve(self, stream: Stream) -> None:
-        """One lane of another node."""
+        """Process the frames of one incoming stream, a lane of another node, until it closes."""
         outbox = Outbox(stream)
         try:
             while (message := await stream.receive()) is not None:
@@ -307,6 +323,10 @@ class Peers:
             outbox.close()
 
     def _take_appends(self, frame: replication_pb2.PeerFrame, outbox: Outbox) -> None:
+        """Pass each Append of a batch to its replica, and send one reply for all of them.
+
+        For a new partition whose replica cannot take it yet, remember the leader for `opened`.
+        """
         batch = InboundBatch(
             outbox, self.frame(frame.from_node), frame.appends.sequence, len(frame.appends.appends), self._roll_call
         )
@@ -325,6 +345,7 @@ class Peers:
                 hosted.step_append(append_from_wire(append), append.entries, partial(batch.reply, append.partition))
 
     def _take_beat(self, frame: replication_pb2.PeerFrame, outbox: Outbox) -> None:
+        """Answer a beat, then pass its commit positions and withdrawn leaders to the local followers."""
         beats = self.follows.get(frame.from_node)
         if beats is None or frame.beat.sequence < self._newest_beats.get(frame.from_node, 0):
             return  # a beat on the control lane may have overtaken this one
@@ -347,21 +368,22 @@ class Peers:
             self._step(request.partition, convert.vote_request_from_wire(request), node)
         for reply in votes.replies:
             if not reply.pre:
-                self.lateness.answered(reply.partition, reply.epoch, self._clock.boottime())
+                self.lateness.vote_received(reply.partition, reply.epoch, self._clock.boottime())
             self._step(reply.partition, convert.vote_reply_from_wire(reply), node)
             if reply.epoch == FIRST_EPOCH and not reply.pre:
-                self._founder_opened(reply.partition, reply.from_replica, node)
+                self._resend_to_initial_voter(reply.partition, reply.from_replica, node)
         for order in votes.hand_overs:
             self._step(order.partition, convert.hand_over_from_wire(order), node)
 
     def _step(self, partition: int, message: Message, node: int) -> None:
+        """Deliver an election message to the partition's replica, or keep it until that is opened."""
         hosted = self._replicas.get(partition)
         if hosted is not None:
             hosted.nodes[message.sender] = node
             self._step_vote(hosted, message)
         else:
             # A new partition's first candidate may be faster than the order to open the replica here.
-            self._early_votes.setdefault(partition, deque(maxlen=EARLY_VOTES_EACH)).append(message)
+            self._early_votes.setdefault(partition, deque(maxlen=EARLY_VOTES_PER_PARTITION)).append(message)
             if len(self._early_votes) > EARLY_VOTES_MAX:  # the oldest may be for a partition that is gone
                 del self._early_votes[next(iter(self._early_votes))]
 
@@ -381,7 +403,8 @@ class Peers:
         if leader and (replica.epoch, replica.vote) == (FIRST_EPOCH, leader):
             hosted.events.send(hosted, VoteReply(replica.replica, leader, FIRST_EPOCH, granted=True))
 
-    def _founder_opened(self, partition: int, peer: int, node: int) -> None:
+    def _resend_to_initial_voter(self, partition: int, peer: int, node: int) -> None:
+        """Resend a new partition's first entries to a voter that was opened too late for them (see `opened`)."""
         hosted, link = self._replicas.get(partition), self._links.get(node)
         if hosted and link and replica_on(hosted, node) == peer and hosted.replica.match_of(peer) == 0:
             hosted.replica.sending.lane_broken(peer)
@@ -393,6 +416,6 @@ class Peers:
 
 
 def replica_on(hosted: HostedReplica, node: int) -> int | None:
-    """The id of the partition's member that `node` holds."""
+    """Return the id of the partition's member on `node`, or None."""
     members = hosted.replica.membership.members
     return next((member.replica for member in members if hosted.node_of(member.replica) == node), None)

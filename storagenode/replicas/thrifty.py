@@ -15,26 +15,30 @@ from trizone.storagenode.replicas.links import PeerLink
 
 
 class ThriftySending:
-    """Wakes the links for all of a node's leaders. With a `delay` of 0 seconds, no follower waits."""
+    """Decides for all of a node's leaders whether a follower gets new entries now or within `delay` seconds.
+
+    With a `delay` of 0, no follower waits. `link` returns the link to a node, if there is one.
+    """
 
     def __init__(self, link: Callable[[int], PeerLink | None], delay: float) -> None:
         self._link = link
         self._delay = delay
-        self._deferred: dict[tuple[HostedReplica, int], None] = {}
+        self._deferred: dict[tuple[HostedReplica, int], None] = {}  # an ordered set of (leader, follower's id)
 
     def wake(self, hosted: HostedReplica, peer: int) -> None:
-        """Send to replica `peer`, now or within the delay."""
+        """Have the leader's new entries sent to replica `peer`, now or within the delay."""
         link = self._link(hosted.node_of(peer))
         if link is None:
             return
-        if self._delay and self._is_second(hosted, peer, link):
+        if self._delay and self._may_defer(hosted, peer, link):
             if not self._deferred:
                 asyncio.get_running_loop().call_later(self._delay, self._wake_deferred)
             self._deferred[hosted, peer] = None
         else:
             link.wake(hosted, peer)
 
-    def _is_second(self, hosted: HostedReplica, peer: int, link: PeerLink) -> bool:
+    def _may_defer(self, hosted: HostedReplica, peer: int, link: PeerLink) -> bool:
+        """Return whether `peer` can wait, because the other follower completes the quorum and answers quickly."""
         substitute = hosted.replica.sending.substitute_for(peer)
         if substitute is None or link.sends_large_batches:
             return False

@@ -15,14 +15,14 @@ from trizone.replication.membership import Member, Membership
 
 @dataclass(frozen=True, slots=True)
 class AddLearner:
-    """A new replica, to be brought up to date."""
+    """Adds a replica that receives the log but does not vote yet."""
 
     member: Member
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveLearner:
-    """A learner that is not wanted any more."""
+    """Removes a learner that is no longer wanted."""
 
     replica: int
 
@@ -37,8 +37,8 @@ class Promote:
 Change: TypeAlias = AddLearner | RemoveLearner | Promote
 
 
-def changed(membership: Membership, change: Change) -> Membership:
-    """The membership after one step. Raises ValueError when it cannot be taken from here."""
+def apply_change(membership: Membership, change: Change) -> Membership:
+    """Return the membership after one step. Raises ValueError if the step is invalid for this membership."""
     if membership.joint:
         raise ValueError("a joint membership is left before it is changed again")
     version = membership.version + 1
@@ -65,8 +65,8 @@ def changed(membership: Membership, change: Change) -> Membership:
             return joint
 
 
-def left(membership: Membership) -> Membership:
-    """The membership that follows a joint one: the new voters and the learners, without the former voters."""
+def leave_joint(membership: Membership) -> Membership:
+    """Return the membership that follows a joint one: the new voters and the learners, without the former voters."""
     assert membership.joint, "only a joint membership is left"
     stay = {*membership.voters, *membership.learners}
     members = tuple(member for member in membership.members if member.replica in stay)

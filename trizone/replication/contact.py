@@ -1,4 +1,9 @@
-"""Connects a replica to its node's heartbeats, which reflect each change in the replica immediately."""
+"""Connects one replica to its node's heartbeats (*beats*), which all partitions share.
+
+The replica calls in here when its leader or membership changes, so that the very next beat reflects the change. It also
+reads the times of answered beats, on which leases rest. To *enrol* a partition is to list it in the beats to a node, as
+led here in some epoch (Raft's term).
+"""
 
 from __future__ import annotations
 
@@ -10,11 +15,11 @@ from trizone.replication.membership import Membership
 
 
 class NodeContact:
-    """A `Contact` for the replica of one partition.
+    """The `lease.Contact` of one partition's replica.
 
     `nodes` maps the other replicas' ids to their nodes; the membership may know more. `leads` and `follows` map a node
-    to its outgoing and incoming heartbeats, which all partitions share. None of the three is cached, so replicas and
-    nodes may be added later. `meet` is told of each member's node before its heartbeats are looked up.
+    to its outgoing and incoming heartbeats. None of the three is copied, so replicas and nodes may be added later.
+    `meet` is called with each member's node before its heartbeats are looked up, so that the host can create them.
     """
 
     def __init__(
@@ -33,17 +38,20 @@ class NodeContact:
         self._membership = Membership(tuple(nodes))
 
     def answered_at(self) -> float:
-        """When this node last answered a beat for the partition, from any leader, including former members."""
+        """Return when this node last answered a beat for the partition, from any leader, including former members."""
         partition = self._partition
         return max((beats.answered_at(partition) for beats in self._follows.values()), default=NEVER)
 
     def confirmed_at(self, peer: int, epoch: int) -> float:
-        """Sending time of the latest beat that the peer's node answered for this partition and epoch."""
+        """Return the sending time of the latest beat that the peer's node answered for this partition and epoch."""
         beats = self._leads.get(self._node_of(peer))
         return NEVER if beats is None else beats.confirmed_at(self._partition, epoch)
 
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
-        """Enrols or withdraws the partition in the beats that this node sends, and moves it among those it answers."""
+        """Stop answering beats for the previous leader.
+
+        Then enrol the partition if `leads`, or else follow `leader`.
+        """
         for beats in self._follows.values():
             beats.left(self._partition)
         if leads:
@@ -56,8 +64,9 @@ class NodeContact:
             followed.followed(self._partition, now)
 
     def members_changed(self, membership: Membership, epoch: int) -> None:
-        """Withdraws the partition from nodes that no longer hold a member, and enrols it with new members' nodes.
+        """Adopt a new membership. `epoch` is the one in which this replica leads, or 0 if it does not lead.
 
+        A leader withdraws the partition from nodes that no longer hold a member, and enrols it with new members' nodes.
         It also re-enrols where a replica has become a voter: that node's earlier replies did not come from a voter, and
         may have come from another replica.
         """

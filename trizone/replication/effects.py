@@ -1,4 +1,8 @@
-"""The effects that the shell must perform after each call to the core, in field order."""
+"""The work that each call to a `Replica` returns: log writes, messages and entries to apply, like etcd's `Ready`.
+
+The replica does no I/O. Its host, the *shell*, performs the effects in the order that `Effects` documents. An epoch is
+Raft's term, and a position is its log index.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ class HardState:
 
 @dataclass(frozen=True, slots=True)
 class Fetch:
-    """Entries for `peer` from `first_position` on, no longer in memory: up to `max_bytes` of them, at least one."""
+    """A request to read entries for `peer` that are no longer in memory: up to `max_bytes`, but at least one."""
 
     peer: int
     first_position: int

@@ -1,4 +1,7 @@
-"""One election, as its candidate sees it."""
+"""Counts the votes of one election for its candidate, and decides whether a restarted voter's vote is reliable.
+
+`elections.py` has the rules that use these classes. An epoch is Raft's term.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +23,12 @@ class Doubt:
     """
 
     seconds: float = 0.0
+    """How long the doubt lasts; 0 if there is none, or it has ended."""
     since: float | None = None
+    """When the replica first voted."""
 
     def holds(self, now: float) -> bool:
-        """Whether a vote that is given now is doubtful."""
+        """Return whether a vote that is given now is doubtful. The first call starts the timeout."""
         if self.since is None:
             self.since = now
         if now >= self.since + self.seconds:
@@ -31,7 +36,7 @@ class Doubt:
         return bool(self.seconds)
 
     def end(self) -> None:
-        """Votes count as usual from now on."""
+        """End the doubt, so that votes count as usual from now on."""
         self.seconds = 0.0
 
 
@@ -45,27 +50,34 @@ class Ballot:
     epoch: int
     pre: bool = False
     ordered: bool = False
+    """Whether no earlier lease can be running: the leader handed over, or this is the group's first epoch."""
     refused: bool = False
+    """Whether any voter has refused."""
     granted: dict[int, float] = field(default_factory=dict)
     doubtful: set[int] = field(default_factory=set)
+    """The voters whose votes count only in a unanimous election."""
 
     def grant(self, voter: int, serve_from: float, doubtful: bool = False) -> None:
-        """Records a vote and the expiry of the lease that it reports."""
+        """Record a vote and the expiry of the lease that it reports."""
         self.granted[voter] = serve_from
         if doubtful and not self.ordered:  # a leader hands over only to a replica with its whole log
             self.doubtful.add(voter)
 
     def serve_from(self, membership: Membership) -> float:
-        """When the leases of some majority have ended: every older lease rests on one of its voters."""
+        """Return the earliest time at which the leases reported by some majority have all expired.
+
+        Every older lease rests on at least one voter of that majority. The negations turn the greatest value that a
+        majority has reached into the least. A voter that has not answered counts as never expiring.
+        """
         return -reached_by_majority(membership, lambda voter: -self.granted.get(voter, -NEVER))
 
     def won(self, membership: Membership) -> bool:
-        """Whether a majority of each set of voters is for the candidate without doubt, or else all voters are."""
+        """Return whether a majority of each set of voters has granted without doubt, or else all voters have."""
         is_unanimous = self.granted.keys() >= set(membership.replicas())
         return is_majority(membership, self.granted if is_unanimous else self.granted.keys() - self.doubtful)
 
     def requests(self, candidate: int, membership: Membership, log: Log) -> list[VoteRequest]:
-        """The vote requests for the other voters."""
+        """Return the vote requests for the other voters."""
         return [
             VoteRequest(candidate, voter, self.epoch, log.last_position, log.last_epoch, self.pre, self.ordered)
             for voter in membership.replicas()

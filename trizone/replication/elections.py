@@ -1,4 +1,12 @@
-"""Leader election: pre-votes, votes and leadership transfer, for both the candidate and the voter."""
+"""Raft's leader election, for both the candidate and the voter: pre-votes, votes and leadership transfer.
+
+An epoch is Raft's term, and a *hand-over* is a leadership transfer. An election is *ordered* if a hand-over started it;
+its winner need not wait for the old leader's lease. A *log replica* votes but has no state, so if it wins, it hands
+over to a *full* voter.
+
+The host calls the methods that return `Effects`. Those that take an `EffectsBuilder` are steps of another call, such as
+`Replica.step` or `Replica.tick`.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +27,15 @@ class Elections:
 
     @property
     def heirs(self) -> tuple[int, ...]:
-        """The possible hand-over targets: the full voters of both sets."""
+        """The possible hand-over targets: the full voters, of both sets if the membership is joint."""
         state = self._state
         return tuple(voter for voter in state.membership.replicas() if not state.membership.is_log_only(voter))
 
     def stand(self, now: float) -> Effects:
-        """Starts an election with a pre-vote. Does nothing if this replica leads or has a live leader."""
+        """Start an election with a pre-vote, unless this replica leads or has a live leader.
+
+        A log replica without an election deadline only sets one, so that a full replica can win first.
+        """
         state = self._state
         effects = EffectsBuilder()
         if state.leading is None and not state.hears_leader(now):
@@ -35,18 +46,18 @@ class Elections:
         return transitions.finish(state, effects)
 
     def lead_first_epoch(self, epoch: int, now: float) -> Effects:
-        """Leads without an election, in a new group whose founders all begin with a vote for this replica in `epoch`.
+        """Lead without an election, in a new group whose initial voters all start with a vote for it in `epoch`.
 
         No lease precedes that epoch. The caller ensures that the replica has not led it before a restart.
         """
         state = self._state
         effects = EffectsBuilder()
-        if (state.epoch, state.vote) == (epoch, state.replica) and state.log.last_epoch < epoch and self.may_stand():
+        if (state.epoch, state.vote) == (epoch, state.replica) and state.log.last_epoch < epoch and self.may_campaign():
             self._become_leader(Ballot(epoch, ordered=True), now, effects)
         return transitions.finish(state, effects)
 
     def leader_gone(self, epoch: int, now: float) -> Effects:
-        """The leader's node reports that it stepped down. Stops treating it as live and campaigns soon."""
+        """Forget the leader of `epoch`, whose node reports that it stepped down, and campaign soon."""
         state = self._state
         effects = EffectsBuilder()
         if state.follows(epoch):
@@ -56,14 +67,14 @@ class Elections:
         return transitions.finish(state, effects)
 
     def check_quorum(self, now: float, extension: float = 0.0) -> Effects:
-        """Steps down if no majority has answered for an election timeout plus `extension`. For the beat timer."""
+        """Step down if no majority has answered for an election timeout plus `extension`. The beat timer calls it."""
         state = self._state
-        if state.leading is not None and state.leading.unheard(now, extension):
+        if state.leading is not None and state.leading.has_lost_quorum(now, extension):
             return self.step_down(now)
         return NOTHING
 
     def step_down(self, now: float) -> Effects:
-        """Gives up leadership in this epoch, if held, and waits an election timeout before standing again."""
+        """Give up leadership in this epoch, if held, and wait an election timeout before campaigning again."""
         state = self._state
         effects = EffectsBuilder()
         if state.leading is not None:
@@ -71,7 +82,7 @@ class Elections:
         return transitions.finish(state, effects)
 
     def hand_over(self, to: int, now: float) -> Effects:
-        """Reads and writes no more in this epoch, and orders `to` to stand as soon as its log is complete.
+        """Stop serving for the rest of this epoch, and order `to` to campaign as soon as it has the whole log.
 
         Steps down if that has not led to a new leader after an election timeout.
         """
@@ -80,18 +91,18 @@ class Elections:
         assert to != state.replica, "hands over to another replica"
         assert to in self.heirs, "hands over to a full voter"
         effects = EffectsBuilder()
-        if not state.leading.handing_to:
+        if not state.leading.successor:
             self._hand_over(state.leading, to, now, effects)
         return transitions.finish(state, effects)
 
     def step_pre_vote(self, request: VoteRequest, now: float, effects: EffectsBuilder) -> None:
-        """Answers a pre-vote, which changes no durable state."""
+        """Answer a pre-vote request, which changes no durable state."""
         state = self._state
         granted = (
             request.epoch > state.epoch
             and state.leading is None
             and not state.hears_leader(now)
-            and self._up_to_date(request)
+            and self._is_up_to_date(request)
         )
         if granted:
             self._yield_to(request, now)
@@ -102,9 +113,9 @@ class Elections:
         )
 
     def step_vote_request(self, request: VoteRequest, now: float, effects: EffectsBuilder) -> None:
-        """Grants or refuses a vote. The reply waits for the flush."""
+        """Grant or refuse a vote. The reply waits for the flush."""
         state = self._state
-        if self._disturbs(request, now):
+        if self._is_disruptive(request, now):
             return
         if request.epoch > state.epoch:
             transitions.raise_epoch(state, request.epoch, now, effects)
@@ -112,7 +123,7 @@ class Elections:
             request.epoch == state.epoch
             and state.vote in (0, request.sender)
             and state.leader == 0
-            and self._up_to_date(request)
+            and self._is_up_to_date(request)
         )
         if granted and not state.vote:
             state.vote = request.sender
@@ -125,12 +136,12 @@ class Elections:
         )
 
     def step_vote_reply(self, reply: VoteReply, now: float, effects: EffectsBuilder) -> None:
-        """Counts a vote or a pre-vote."""
+        """Count a vote or a pre-vote. With a majority of pre-votes, campaign; with one of votes, lead."""
         state = self._state
         if reply.epoch > state.epoch and not (reply.pre and reply.granted):
             transitions.raise_epoch(state, reply.epoch, now, effects)
         if state.leading is not None:
-            self._take_late_vote(state.leading, reply, now, effects)
+            self._count_late_vote(state.leading, reply, now, effects)
             return
         ballot = state.ballot
         if ballot is not None and not reply.granted and reply.pre == ballot.pre:
@@ -145,15 +156,15 @@ class Elections:
         elif not state.hears_leader(now):
             self.campaign(now, effects, ordered=False)
 
-    def may_stand(self) -> bool:
-        """Whether this replica votes and has its state."""
+    def may_campaign(self) -> bool:
+        """Return whether this replica is a voter and does not lack its applied state."""
         state = self._state
-        return state.is_voter(state.replica) and not state.missing.state
+        return state.is_voter(state.replica) and not state.snapshot_need.lacks_state
 
     def start_pre_vote(self, now: float, effects: EffectsBuilder) -> None:
-        """Starts a pre-vote. The replica remains a follower and keeps its promises."""
+        """Start a pre-vote. The replica remains a follower, and its lease promises still hold."""
         state = self._state
-        if not self.may_stand():
+        if not self.may_campaign():
             state.ballot, state.stand_at = None, now + state.election_timeout()
             return
         if now < state.yields_until:
@@ -170,7 +181,7 @@ class Elections:
             effects.send_at_once.extend(state.ballot.requests(state.replica, state.membership, state.log))
 
     def campaign(self, now: float, effects: EffectsBuilder, *, ordered: bool) -> None:
-        """Votes for itself in the next epoch, and requests votes once that is flushed.
+        """Become a candidate in the next epoch, and request votes once the replica's own vote is flushed.
 
         A hand-over order is valid only for the very next epoch. Later attempts must wait for the old lease.
         """
@@ -188,57 +199,57 @@ class Elections:
             effects.send_after_flush.extend(state.ballot.requests(state.replica, state.membership, state.log))
 
     def tick_leader(self, leading: Leadership, now: float, effects: EffectsBuilder) -> None:
-        """Ends the wait for old leases, or a hand-over that timed out."""
+        """Run a leader's timers: end the wait for old leases, and advance a hand-over or step down at its timeout."""
         state = self._state
-        if not leading.waited and now >= leading.serve_from:
-            leading.waited = True
+        if not leading.old_leases_expired and now >= leading.serve_from:
+            leading.old_leases_expired = True
             effects.role_changed = effects.role_changed or state.may_write()
             transitions.continue_change(state, leading, effects)
         self.continue_hand_over(leading, now, effects)
-        if leading.handing_to and now >= leading.hand_over_until:
+        if leading.successor and now >= leading.hand_over_deadline:
             transitions.become_follower(state, 0, now, effects)
 
     def continue_hand_over(self, leading: Leadership, now: float, effects: EffectsBuilder) -> None:
-        """Starts a hand-over if this replica should not lead, and sends the order once the target has caught up."""
+        """Start a hand-over if this replica should not lead, and send `HandOver` once the target has caught up."""
         state = self._state
-        if not leading.handing_to and leading.waited:
-            if leading.retires:
-                self._hand_over(leading, leading.nearest(), now, effects)
-            elif state.log_only and (complete := leading.complete()):
-                self._hand_over(leading, complete, now, effects)
-        self._order_if_complete(leading, effects)
+        if not leading.successor and leading.old_leases_expired:
+            if leading.must_hand_over:
+                self._hand_over(leading, leading.most_caught_up_voter(), now, effects)
+            elif state.log_only and (successor := leading.caught_up_voter()):
+                self._hand_over(leading, successor, now, effects)
+        self._send_hand_over_if_ready(leading, effects)
 
     def _yield_to(self, request: VoteRequest, now: float) -> None:
-        """Lets a peer that would get this replica's vote campaign first.
+        """Let a peer that would get this replica's vote campaign first.
 
         If both campaigned, the split vote would cost a whole election timeout. Between simultaneous candidates, the
         longer log wins, then the higher id.
         """
         state = self._state
-        asks = state.ballot is not None
+        is_campaigning = state.ballot is not None
         own = (state.log.last_epoch, state.log.last_position, state.replica)
-        if asks and own > (request.last_epoch, request.last_position, request.sender):
+        if is_campaigning and own > (request.last_epoch, request.last_position, request.sender):
             return
-        state.yields_until = now + self._yield_seconds()
-        if asks:
+        state.yields_until = now + self._draw_yield_s()
+        if is_campaigning:
             state.ballot = None
             state.stand_at = state.yields_until
 
-    def _disturbs(self, request: VoteRequest, now: float) -> bool:
-        """Whether a non-member, unaware of its removal, is campaigning against a live leader."""
+    def _is_disruptive(self, request: VoteRequest, now: float) -> bool:
+        """Return whether a non-voter, perhaps unaware of its removal, is campaigning against a live leader."""
         state = self._state
         if request.ordered or state.is_voter(request.sender):
             return False
         return state.leading is not None or state.hears_leader(now)
 
-    def _take_late_vote(self, leading: Leadership, reply: VoteReply, now: float, effects: EffectsBuilder) -> None:
-        """Counts a vote that arrives after the election is won, since it may shorten the wait for old leases.
+    def _count_late_vote(self, leading: Leadership, reply: VoteReply, now: float, effects: EffectsBuilder) -> None:
+        """Count a vote that arrives after the election is won, since it may shorten the wait for old leases.
 
         A replica that has just restarted often votes first, and it reports a whole lease.
         """
         state = self._state
-        if reply.granted and not reply.pre and reply.epoch == state.epoch and not leading.waited:
-            leading.voted(reply.sender, serve_from(state.timing, reply.lease_left, now))
+        if reply.granted and not reply.pre and reply.epoch == state.epoch and not leading.old_leases_expired:
+            leading.record_late_vote(reply.sender, serve_from(state.timing, reply.lease_left, now))
             self.tick_leader(leading, now, effects)
 
     def _become_leader(self, ballot: Ballot, now: float, effects: EffectsBuilder) -> None:
@@ -261,21 +272,22 @@ class Elections:
 
     def _hand_over(self, leading: Leadership, to: int, now: float, effects: EffectsBuilder) -> None:
         state = self._state
-        leading.handing_to, leading.hand_over_until = to, now + state.timing.election_max
+        leading.successor, leading.hand_over_deadline = to, now + state.timing.election_max
         effects.role_changed = True
-        self._order_if_complete(leading, effects)
+        self._send_hand_over_if_ready(leading, effects)
         transitions.wake(state, effects, (to,))
 
-    def _order_if_complete(self, leading: Leadership, effects: EffectsBuilder) -> None:
+    def _send_hand_over_if_ready(self, leading: Leadership, effects: EffectsBuilder) -> None:
         state = self._state
-        to = leading.handing_to
-        if not to or leading.order_sent or not leading.waited:
+        to = leading.successor
+        if not to or leading.is_hand_over_sent or not leading.old_leases_expired:
             return
         if leading.match_of(to) == state.log.last_position:
-            leading.order_sent = True
+            leading.is_hand_over_sent = True
             effects.send_at_once.append(HandOver(state.replica, to, state.epoch))
 
-    def _up_to_date(self, request: VoteRequest) -> bool:
+    def _is_up_to_date(self, request: VoteRequest) -> bool:
+        """Return whether the candidate's log is at least as up to date as this one (Raft §5.4.1)."""
         state = self._state
         return (request.last_epoch, request.last_position) >= (state.log.last_epoch, state.log.last_position)
 
@@ -283,8 +295,8 @@ class Elections:
         state = self._state
         return lease_left(state.timing, state.contact.answered_at(), state.restarted_at, now)
 
-    def _yield_seconds(self) -> float:
-        """How long to yield to another candidate: much less than that candidate's retry interval."""
+    def _draw_yield_s(self) -> float:
+        """Draw how long to yield to another candidate: much less than that candidate's retry interval."""
         state = self._state
         spread = state.timing.election_max - state.timing.election_min
         return state.random.uniform(spread / 2, spread)

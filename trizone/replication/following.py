@@ -1,4 +1,7 @@
-"""The follower's half of log replication: accepts or rejects a leader's entries."""
+"""The follower's half of log replication: accepts or rejects a leader's Append (Raft's AppendEntries).
+
+`Replica.step` calls `step_append`. An epoch is Raft's term, and a position is its log index.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,11 @@ from trizone.replication.state import State
 
 
 def step_append(state: State, message: Append, now: float, effects: EffectsBuilder) -> None:
-    """Handles an Append. The reply waits for the flush."""
+    """Follow the sender of an Append, log its entries if they fit, and queue the reply for after the flush.
+
+    A leader of an older epoch is rejected. If the leader contradicts a committed entry, data has been lost: the replica
+    sets `is_contradicted` and sends no reply.
+    """
     if message.epoch < state.epoch:
         effects.send_after_flush.append(AppendReply(state.replica, message.sender, state.epoch, False, 0))
         return
@@ -29,23 +36,26 @@ def step_append(state: State, message: Append, now: float, effects: EffectsBuild
     if accepted and message.lowest:
         # The leader has every entry that is committed here.
         match = max(match, state.commit)
-    effects.install = state.missing.after(message, accepted)
+    effects.install = state.snapshot_need.after_append(message, accepted)
     effects.send_after_flush.append(AppendReply(state.replica, message.sender, state.epoch, accepted, match, hint))
 
 
 def _contradicts(state: State, message: Append) -> bool:
-    """Whether the last entry of the message that is committed here has another epoch."""
+    """Return whether the message's last position that is committed here has another epoch in the local log."""
     count = min(len(message.entries), state.commit - message.previous_position)
     epoch = message.entries[count - 1].epoch if count else message.previous_epoch
     return state.log.epoch_at(message.previous_position + count) not in (None, epoch)
 
 
 def _accept(state: State, message: Append, effects: EffectsBuilder) -> tuple[bool, int, int]:
-    """Puts a leader's entries in the log; (accepted, match, hint_epoch) of the answer."""
+    """Log a leader's entries if the position before them matches. Return the reply's (accepted, match, hint_epoch).
+
+    Committed positions need no comparison, and may have been trimmed.
+    """
     previous = message.previous_position
     if previous > state.commit and state.log.epoch_at(previous) != message.previous_epoch:
         if message.lowest and state.log_only:
-            # It needs no state: what it lacks is committed, and in the leader's snapshot.
+            # A log replica has no state and needs no snapshot: it skips the trimmed entries, which are committed.
             transitions.reset_log(state, previous, message.previous_epoch, message.membership, effects)
             transitions.commit_to(state, previous)
             return True, previous, 0
@@ -57,19 +67,20 @@ def _accept(state: State, message: Append, effects: EffectsBuilder) -> tuple[boo
             break
     last = previous + len(message.entries)
     state.matched = max(state.matched, last)
-    transitions.hear_commit(state, message.commit)
+    transitions.adopt_commit(state, message.commit)
     state.held = max(state.held, min(message.held, state.commit, state.durable))
     return True, last, 0
 
 
 def _replace(state: State, entries: Sequence[Entry], effects: EffectsBuilder) -> None:
+    """Append entries, first truncating any conflicting end of the log together with its memberships."""
     first = entries[0].position
     if first <= state.log.last_position:
         assert first > state.commit, "a committed entry would be replaced"
         state.log.cut(first)
         state.durable = min(state.durable, first - 1)
-    fell_back = state.history.cut(first)
+    has_reverted = state.history.cut(first)
     state.log.append(entries)
     effects.append.extend(entries)
-    if state.history.append(entries) or fell_back:
+    if state.history.append(entries) or has_reverted:
         transitions.membership_changed(state, effects)

@@ -1,15 +1,18 @@
-"""Beats between two nodes: one message for all partitions that one leads and the other follows.
+"""Heartbeats (*beats*) between two nodes: one message for all partitions that one leads and the other follows.
 
-A beat carries the (partition, epoch) pairs that its sender leads, as one block of bytes that stays the same while
-nothing changes, and the commit positions that moved. The answer lists the partitions that its sender does not follow
-at that epoch. What a beat renews, on either side, is therefore one time per pair of nodes; what differs for single
-partitions is kept apart, in small tables of exceptions.
+Beats renew the leaders' leases (`lease.py`), carry commit positions, and let followers detect a failed leader. The host
+keeps a `LeaderBeats` and a `FollowerBeats` for each peer node; replicas reach them through `contact.py`.
+
+A beat lists the (partition, epoch) pairs that its sender leads, the *enrolled* pairs, as one block of bytes that stays
+the same while nothing changes. An epoch is Raft's term. The reply lists the partitions that the peer does not follow in
+that epoch; the others are *covered*. So a beat updates just one timestamp on each side, and small tables hold the
+exceptions for single partitions.
 
 Invariants:
-- at the leader, a pair is confirmed by an answer only if the answered beat held it, and at that beat's sending time;
-- at the follower, `covered` holds exactly the pairs that the last beat held and that are still followed: a replica that
-  leaves its leader is taken out at once, before any later beat is answered;
-- what a follower answered for a partition outlasts its lease: leaving `covered` keeps the time of the last answer.
+- At the leader, a reply confirms a pair only if the answered beat listed it, and as of that beat's sending time.
+- At the follower, `_covered` holds exactly the pairs of the last beat that are still followed. A replica that leaves
+  its leader is removed at once, before any later beat is answered.
+- A follower remembers its last answer for a partition until that lease is over, even after it leaves `_covered`.
 """
 
 from __future__ import annotations
@@ -27,12 +30,16 @@ from trizone.replication.timing import Timing
 _PAIR = struct.Struct("<QQ")
 _ID = struct.Struct("<Q")
 _EXPIRED_KEPT_S = 10.0  # how long an answer is remembered after the lease that it promised
-_SENT_KEPT = 64
+_SENT_TIMES_MAX = 64
+"""How many unanswered beats are remembered. A reply to an older one is ignored."""
 
 
 @dataclass(frozen=True, slots=True)
 class Beat:
-    """`enrolled`: packed (partition, epoch) pairs, `<QQ`, sorted; `commits`: packed (partition, position) pairs."""
+    """One heartbeat from a leading node.
+
+    `enrolled`: packed (partition, epoch) pairs, `<QQ`, sorted. `commits`: packed (partition, commit position) pairs.
+    """
 
     sequence: int
     enrolled: bytes
@@ -41,16 +48,17 @@ class Beat:
 
 @dataclass(frozen=True, slots=True)
 class BeatReply:
-    """`unfollowed`: packed partitions, `<Q`, of the beat that the sender does not follow at the epoch named there."""
+    """The reply to a beat. `unfollowed`: its partitions, packed as `<Q`, that are not followed in the listed epoch."""
 
     sequence: int
     unfollowed: bytes
 
 
 class ReceivedBeat(NamedTuple):
-    """`commits`: (partition, epoch, position) for `Replica.commit_heard`.
+    """The result of receiving a beat: the reply to send, and the news for local replicas.
 
-    `withdrawn`: (partition, epoch) that the node no longer leads, for `Replica.leader_gone`.
+    `commits`: (partition, epoch, position) for `Replica.commit_heard`. `withdrawn`: the (partition, epoch) pairs that
+    the sender no longer leads, for `Elections.leader_gone`.
     """
 
     reply: BeatReply
@@ -59,23 +67,26 @@ class ReceivedBeat(NamedTuple):
 
 
 class LeaderBeats:
-    """At the node that leads, for one peer. `first_sequence` rises over restarts: incarnation << 32 will do."""
+    """Builds the beats for one peer node, and records which local leaders its replies confirm.
+
+    `first_sequence` must rise across restarts, so that old replies match no new beat: incarnation << 32 will do.
+    """
 
     def __init__(self, first_sequence: int = 0) -> None:
         self.last_answer_at = NEVER
         self.changed = False
         """Whether pairs were enrolled since the last beat. If so, send the next one now: a lease depends on it."""
         self._sequence = first_sequence
-        self._sent: dict[int, float] = {}
-        self._answered = first_sequence
+        self._sent_at: dict[int, float] = {}  # by sequence number, for unanswered beats
+        self._answered_sequence = first_sequence
         self._answered_sent_at = NEVER
-        self._enrolled: dict[int, tuple[int, int]] = {}
-        self._packed = b""
-        self._refused: dict[int, float] = {}
-        self._moved: dict[int, tuple[int, int]] = {}
+        self._enrolled: dict[int, tuple[int, int]] = {}  # by partition: its epoch, and the first beat that lists it
+        self._packed = b""  # `Beat.enrolled`, kept up to date
+        self._refused: dict[int, float] = {}  # by unfollowed partition: when it was last confirmed
+        self._pending_commits: dict[int, tuple[int, int]] = {}  # by partition: position, and first beat with it
 
     def enrol(self, partition: int, epoch: int) -> None:
-        """This node leads `partition` in `epoch`."""
+        """List `partition` in the beats from now on, because this node leads it in `epoch`."""
         known = self._enrolled.get(partition)
         if known is None or known[0] != epoch:
             self._repack(partition, _PAIR.pack(partition, epoch))
@@ -84,11 +95,11 @@ class LeaderBeats:
             self.changed = True
 
     def withdraw(self, partition: int) -> None:
-        """This node no longer leads `partition`; what was confirmed for it no longer counts."""
+        """Stop listing `partition`, and discard its confirmations."""
         self._repack(partition, b"")
         self._enrolled.pop(partition, None)
         self._refused.pop(partition, None)
-        self._moved.pop(partition, None)
+        self._pending_commits.pop(partition, None)
 
     def _repack(self, partition: int, pair: bytes) -> None:
         """Insert, replace or remove the partition's pair."""
@@ -98,11 +109,11 @@ class LeaderBeats:
         self._packed = b"".join((self._packed[:start], pair, self._packed[end:]))
 
     def commit_moved(self, partition: int, position: int) -> None:
-        """Includes the commit position in every beat until one of them is answered."""
-        self._moved[partition] = (position, self._sequence + 1)
+        """Include the new commit position in every beat until one of them is answered."""
+        self._pending_commits[partition] = (position, self._sequence + 1)
 
     def silent(self, now: float, timeout_s: float) -> bool:
-        """Whether something is led here and the peer has answered no beat of the last `timeout_s` seconds."""
+        """Return whether a partition is enrolled and the peer has answered no beat of the last `timeout_s` seconds."""
         return bool(self._enrolled) and now - self._answered_sent_at > timeout_s
 
     @property
@@ -111,22 +122,23 @@ class LeaderBeats:
         return self._refused.keys()
 
     def beat(self, now: float) -> Beat:
-        """The next beat, which must leave at once: a lease is counted from `now`."""
+        """Return the next beat. Send it at once, because the lease is counted from `now`."""
         self._sequence += 1
-        self._sent[self._sequence] = now
-        if len(self._sent) > _SENT_KEPT:
-            del self._sent[next(iter(self._sent))]
+        self._sent_at[self._sequence] = now
+        if len(self._sent_at) > _SENT_TIMES_MAX:
+            del self._sent_at[next(iter(self._sent_at))]
         self.changed = False
-        commits = b"".join(_PAIR.pack(partition, moved[0]) for partition, moved in self._moved.items())
+        commits = b"".join(_PAIR.pack(partition, commit[0]) for partition, commit in self._pending_commits.items())
         return Beat(self._sequence, self._packed, commits)
 
     def answered(self, reply: BeatReply, now: float) -> tuple[int, ...]:
-        """Processes a reply, ignoring one that is older than the last.
+        """Process a reply, ignoring one that is older than the last.
 
-        Returns the partitions that are enrolled as they were in that beat and not followed, for `Replica.not_followed`.
+        Returns the partitions that the peer does not follow, for `Sending.not_followed`. Those that were enrolled again
+        or withdrawn since that beat are left out.
         """
-        sent_at = self._sent.get(reply.sequence)
-        if sent_at is None or reply.sequence <= self._answered:
+        sent_at = self._sent_at.get(reply.sequence)
+        if sent_at is None or reply.sequence <= self._answered_sequence:
             return ()
         self.last_answer_at = now
         refused: dict[int, float] = {}
@@ -135,67 +147,69 @@ class LeaderBeats:
             if first <= reply.sequence:
                 refused[partition] = self.confirmed_at(partition, epoch)
         self._refused = refused
-        self._answered, self._answered_sent_at = reply.sequence, sent_at
-        for sequence in [sequence for sequence in self._sent if sequence <= reply.sequence]:
-            del self._sent[sequence]
-        if self._moved:
+        self._answered_sequence, self._answered_sent_at = reply.sequence, sent_at
+        for sequence in [sequence for sequence in self._sent_at if sequence <= reply.sequence]:
+            del self._sent_at[sequence]
+        if self._pending_commits:
             # A replica that does not follow yet ignores the commit position, so resend it.
-            self._moved = {p: moved for p, moved in self._moved.items() if moved[1] > reply.sequence or p in refused}
+            pending = self._pending_commits.items()
+            self._pending_commits = {p: commit for p, commit in pending if commit[1] > reply.sequence or p in refused}
         return tuple(refused)
 
     def confirmed_at(self, partition: int, epoch: int) -> float:
-        """Sending time of the latest beat that held the pair and was answered without refusing it; `NEVER` if none."""
+        """Return the sending time of the latest beat whose reply confirmed the pair, or `NEVER`."""
         enrolled = self._enrolled.get(partition)
-        if enrolled is None or enrolled[0] != epoch or enrolled[1] > self._answered:
+        if enrolled is None or enrolled[0] != epoch or enrolled[1] > self._answered_sequence:
             return NEVER
         return self._refused.get(partition, self._answered_sent_at)
 
 
 class FollowerBeats:
-    """At the node that follows, for one peer that leads."""
+    """Answers the beats of one peer node, and detects when the leaders on that node have gone silent."""
 
     def __init__(self, timing: Timing, random: Random) -> None:
         self.heard_at = NEVER
+        """When the last beat arrived."""
         self._timing = timing
         self._random = random
-        self._enrolled = b""
-        self._unfollowed = b""
+        self._enrolled = b""  # as in the last beat
+        self._unfollowed = b""  # `_uncovered`, packed for the reply
         self._stale: set[int] = set()  # partitions of the last beat whose replica has changed since
-        self._uncovered: set[int] = set()
-        self._pairs: dict[int, int] = {}
-        self._covered: dict[int, int] = {}
-        self._left: dict[int, float] = {}
-        self._forget_at = NEVER
-        self._awaited: dict[int, float] = {}
-        self._schedule: list[tuple[float, int]] | None = None
+        self._uncovered: set[int] = set()  # partitions of the last beat that are not followed
+        self._pairs: dict[int, int] = {}  # `_enrolled`, unpacked: epoch by partition
+        self._covered: dict[int, int] = {}  # the pairs that are followed
+        self._former_answers: dict[int, float] = {}  # the last answer's time, for partitions no longer covered
+        self._forget_at = NEVER  # when `_former_answers` is next pruned
+        self._first_beat_deadlines: dict[int, float] = {}  # for followed partitions that no beat has covered yet
+        self._silence_deadlines: list[tuple[float, int]] | None = None  # (deadline, partition), drawn once per silence
 
     def followed(self, partition: int, now: float) -> None:
-        """A replica here has begun to follow a leader on that node, whose beat should soon say so too."""
+        """Record that a local replica now follows a leader on that node. It is overdue unless a beat covers it soon."""
         if partition in self._pairs:
             self._stale.add(partition)
-        self._awaited[partition] = now + self._election_timeout()
+        self._first_beat_deadlines[partition] = now + self._election_timeout()
 
     def left(self, partition: int) -> None:
-        """The replica no longer follows a leader on that node. Its last lease promise still holds."""
+        """Record that the replica no longer follows a leader on that node. Its last lease promise still holds."""
         if partition in self._pairs:
             self._stale.add(partition)
-        self._awaited.pop(partition, None)
+        self._first_beat_deadlines.pop(partition, None)
         if self._covered.pop(partition, None) is not None:
-            self._left[partition] = self.heard_at
+            self._former_answers[partition] = self.heard_at
 
     def receive(self, beat: Beat, now: float, follows: Callable[[int, int], bool]) -> ReceivedBeat:
-        """Answers a beat. Calls `follows(partition, epoch)` only after a change, and not for pairs still covered.
+        """Answer a beat. Calls `follows(partition, epoch)` only after a change, and not for pairs still covered.
 
         Send the reply immediately, before any replica here can change its leader.
         """
         withdrawn: tuple[tuple[int, int], ...] = ()
         if self._stale or beat.enrolled != self._enrolled:
-            withdrawn = self._look_again(beat.enrolled, follows)
-        if self._left and now >= self._forget_at:
+            withdrawn = self._update_coverage(beat.enrolled, follows)
+        if self._former_answers and now >= self._forget_at:
             self._forget_at, horizon = now + _EXPIRED_KEPT_S, now - self._timing.lease - _EXPIRED_KEPT_S
-            self._left = {partition: at for partition, at in self._left.items() if at > horizon}
+            self._former_answers = {partition: at for partition, at in self._former_answers.items() if at > horizon}
         self.heard_at = now
-        self._schedule = None
+        self._silence_deadlines = None
         covered = self._covered
         commits = tuple(
             (partition, covered[partition], position)
@@ -205,31 +219,32 @@ class FollowerBeats:
         return ReceivedBeat(BeatReply(beat.sequence, self._unfollowed), commits, withdrawn)
 
     def answered_at(self, partition: int) -> float:
-        """When a beat was last answered that covered `partition`; `NEVER` if none was, or its lease is long over."""
+        """Return when a beat that covered `partition` was last answered; `NEVER` if none was, or very long ago."""
         if partition in self._covered:
             return self.heard_at
-        return self._left.get(partition, NEVER)
+        return self._former_answers.get(partition, NEVER)
 
     def overdue(self, now: float) -> list[int]:
-        """Partitions whose replica should campaign now: the leader's node is silent or never enrolled them.
+        """Return the partitions whose replica should campaign now: the leader's node is silent or never listed them.
 
         Each waits its own random election timeout, which makes split votes rare. A partition is returned once per
         silence; after that, `Replica.deadline` drives it.
         """
-        due = [partition for partition, at in self._awaited.items() if at <= now]
+        due = [partition for partition, at in self._first_beat_deadlines.items() if at <= now]
         for partition in due:
-            del self._awaited[partition]
+            del self._first_beat_deadlines[partition]
         if self._covered and now - self.heard_at >= self._timing.election_min:
-            if self._schedule is None:
-                self._schedule = sorted((self.heard_at + self._election_timeout(), p) for p in self._covered)
-                self._schedule.reverse()
-            while self._schedule and self._schedule[-1][0] <= now:
-                partition = self._schedule.pop()[1]
+            if self._silence_deadlines is None:
+                self._silence_deadlines = sorted((self.heard_at + self._election_timeout(), p) for p in self._covered)
+                self._silence_deadlines.reverse()  # so that the earliest is popped first
+            while self._silence_deadlines and self._silence_deadlines[-1][0] <= now:
+                partition = self._silence_deadlines.pop()[1]
                 if partition in self._covered:
                     due.append(partition)
         return due
 
-    def _look_again(self, enrolled: bytes, follows: Callable[[int, int], bool]) -> tuple[tuple[int, int], ...]:
+    def _update_coverage(self, enrolled: bytes, follows: Callable[[int, int], bool]) -> tuple[tuple[int, int], ...]:
+        """Recheck the partitions that changed or were uncovered. Return the covered pairs that the peer withdrew."""
         changed, self._stale = self._stale | self._uncovered, set()
         if enrolled.startswith(self._enrolled):  # new partitions have the highest ids
             added = dict(_PAIR.iter_unpack(enrolled[len(self._enrolled) :]))
@@ -245,13 +260,13 @@ class FollowerBeats:
             self._uncovered.discard(partition)
             if epoch is not None and follows(partition, epoch):
                 self._covered[partition] = epoch
-                self._left.pop(partition, None)
-                self._awaited.pop(partition, None)
+                self._former_answers.pop(partition, None)
+                self._first_beat_deadlines.pop(partition, None)
                 continue
             if epoch is not None:
                 self._uncovered.add(partition)
             if (covered_epoch := self._covered.pop(partition, None)) is not None:
-                self._left[partition] = self.heard_at
+                self._former_answers[partition] = self.heard_at
                 if epoch is None:
                     withdrawn.append((partition, covered_epoch))
         self._unfollowed = b"".join(map(_ID.pack, sorted(self._uncovered)))

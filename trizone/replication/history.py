@@ -1,8 +1,9 @@
-"""The memberships that a replica's log holds. The last one is in force, committed or not.
+"""Tracks the memberships (Raft's configurations) in a replica's log. The last one is in force, committed or not.
 
 Invariants:
-- positions rise; the first is of the membership that the log stands on, 0 for the one that it began with;
-- an entry that is replaced takes its membership with it: the one before is in force again.
+- Positions (log indexes) rise. The first membership is the *base*, in force where the log starts; its position is 0 if
+  the log began with it.
+- When an entry is replaced, its membership is removed, and the previous one is in force again.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from trizone.replication.messages import MEMBERSHIP, Entry
 
 
 class History:
-    """`memberships`: (position of its entry, membership), rising, at least one."""
+    """The memberships in one log. `memberships`: at least one (position of its entry, membership), in log order."""
 
     def __init__(self, memberships: Sequence[tuple[int, Membership]]) -> None:
         assert memberships, "a log stands on some membership"
@@ -30,38 +31,38 @@ class History:
 
     @property
     def position(self) -> int:
-        """The position of the entry that holds it."""
+        """The position of the entry that holds the current membership."""
         return self._positions[-1]
 
     def at(self, position: int) -> Membership:
-        """The membership that was in force after this position, which is not before the log's beginning."""
+        """Return the membership in force after `position`, which must not precede the log's base."""
         return self._memberships[max(bisect_right(self._positions, position) - 1, 0)]
 
     def append(self, entries: Iterable[Entry]) -> bool:
-        """Records the memberships in newly appended entries. Returns whether there were any."""
-        news = False
+        """Record the memberships in newly appended entries. Return whether there were any."""
+        has_found = False
         for entry in entries:
             if entry.kind == MEMBERSHIP:
                 self._positions.append(entry.position)
                 self._memberships.append(Membership.decode(entry.payload))
-                news = True
-        return news
+                has_found = True
+        return has_found
 
     def cut(self, position: int) -> bool:
-        """Truncates from `position` on. Returns whether a membership was removed."""
+        """Remove the memberships from `position` on, except the base. Return whether any was removed."""
         kept = max(bisect_left(self._positions, position), 1)
-        gone = kept < len(self._positions)
+        has_removed = kept < len(self._positions)
         del self._positions[kept:]
         del self._memberships[kept:]
-        return gone
+        return has_removed
 
     def forget(self, upto: int) -> None:
-        """Trims the history through `upto`. The membership in force there becomes the base."""
+        """Trim the history through `upto`. The membership in force there becomes the base."""
         count = bisect_right(self._positions, upto) - 1
         if count > 0:
             del self._positions[:count]
             del self._memberships[:count]
 
     def restart(self, position: int, membership: Membership) -> None:
-        """Resets the history to the given membership at `position`."""
+        """Reset the history to the given membership at `position`."""
         self._positions, self._memberships = [position], [membership]

@@ -1,10 +1,13 @@
-"""A leader's own knowledge in one epoch: its peers' progress, its lease, and when it may serve.
+"""The state that a Raft leader keeps for one epoch (term): its peers' progress, its lease, and when it may serve.
+
+The lease rests on *beats*, the heartbeats between nodes (`lease.py`). A *hand-over* is a leadership transfer. A *log
+replica* votes and keeps the log but has no state; the other replicas are *full*.
 
 Invariants:
-- it serves once every older lease has surely ended (`waited`) and an entry of its own epoch is applied;
-- once `handing_to` is set it neither reads nor writes, until the epoch ends; the order leaves only after `waited`, so
-  that its target need not wait for leases older than this leader's;
-- an entry counts as replicated where it is durable; of its own log, too, only what is flushed counts.
+- The leader serves once `old_leases_expired` is set and an entry of its own epoch is applied.
+- Once `successor` is set, it neither reads nor writes until the epoch ends. It sends `HandOver` only after
+  `old_leases_expired`, so that the successor need not wait for leases older than this leader's.
+- Only flushed copies of an entry count towards a majority, including the leader's own.
 """
 
 from __future__ import annotations
@@ -22,12 +25,12 @@ from trizone.replication.progress import Progress
 from trizone.replication.quorum import reached_by_majority
 from trizone.replication.timing import Timing
 
-HELD_BY_LIVE_SECONDS = 5.0
+LIVE_PEER_TIMEOUT_S = 5.0
 """Log replicas trim their logs without waiting for a peer that has been silent this long."""
 
 
 class Leadership:
-    """Begins when a replica has won `epoch`, before it has appended anything in it."""
+    """A leader's state. It is created when a replica has won `epoch`, before it appends anything in it."""
 
     def __init__(
         self,
@@ -44,13 +47,16 @@ class Leadership:
         self.replica = replica
         self.epoch = epoch
         self.first_of_epoch = log.last_position + 1
-        self.began = now
+        """The position of the empty entry with which this leader opens its epoch."""
+        self.elected_at = now
         self.serve_from = now if ballot.ordered else ballot.serve_from(history.current)
-        self.waited = False
-        self.handing_to = 0
-        self.hand_over_until = NEVER
-        self.order_sent = False
-        self.retires = False
+        """When the leases of all earlier leaders have expired. After a hand-over there is no wait."""
+        self.old_leases_expired = False
+        self.successor = 0
+        """The target of the hand-over under way, or 0."""
+        self.hand_over_deadline = NEVER
+        self.is_hand_over_sent = False
+        self.must_hand_over = False
         """Whether the leader must hand over because it is not a voter in the committed membership."""
         self._ballot = ballot
         self._log = log
@@ -59,9 +65,9 @@ class Leadership:
         self._timing = timing
         self._contact = contact
         self._lease_until = NEVER
-        self._heard_at = NEVER
-        self._held = 0
-        self._serving_kind = not membership.is_log_only(replica)
+        self._majority_heard_at = NEVER  # when the latest beat that a majority confirmed was sent
+        self._held = 0  # the position up to which log replicas may trim
+        self._is_full_replica = not membership.is_log_only(replica)
         self._has_log_only = membership.has_log_only
         self._progress = {
             member.replica: Progress(next=self.first_of_epoch)
@@ -75,12 +81,12 @@ class Leadership:
         return tuple(self._progress)
 
     def membership_changed(self, membership: Membership) -> None:
-        """Switches to a new membership, whose voters have yet to confirm the lease.
+        """Switch to a new membership, whose voters have yet to confirm the lease.
 
         The quorum timeout still counts from the last contact with the previous voters.
         """
         last = max(map(self._confirmed_at, self._progress), default=NEVER)
-        self._heard_at = max(self._heard_at, self._confirmed(last))
+        self._majority_heard_at = max(self._majority_heard_at, self._majority_confirmed_at(last))
         self._membership = membership
         self._has_log_only = membership.has_log_only
         self._lease_until = NEVER
@@ -90,47 +96,49 @@ class Leadership:
             if member.replica != self.replica
         }
 
-    def nearest(self) -> int:
-        """The other full voter with the longest matching log."""
+    def most_caught_up_voter(self) -> int:
+        """Return the other full voter with the longest matching log."""
         others = [voter for voter in self._membership.full_voters if voter != self.replica]
         return max(others, key=lambda voter: (self._progress[voter].match, -voter))
 
-    def complete(self) -> int:
-        """A full voter that has all of the log; 0 if none has."""
-        nearest = self.nearest()
-        return nearest if self._progress[nearest].match == self._log.last_position else 0
+    def caught_up_voter(self) -> int:
+        """Return another full voter that has the whole log, or 0 if none has."""
+        voter = self.most_caught_up_voter()
+        return voter if self._progress[voter].match == self._log.last_position else 0
 
     # Serving and the lease
 
-    def voted(self, voter: int, serve_from: float) -> None:
-        """Records a vote that arrived after the election, and the expiry of the lease that it reports."""
+    def record_late_vote(self, voter: int, serve_from: float) -> None:
+        """Record a vote that arrived after the election, and the expiry of the lease that it reports."""
         self._ballot.grant(voter, serve_from)
         self.serve_from = min(self.serve_from, self._ballot.serve_from(self._membership))
 
     def serves(self, applied: int) -> bool:
-        """Whether all earlier leases have expired and an entry of this epoch is applied."""
-        return self.waited and applied >= self.first_of_epoch and not self.handing_to and self._serving_kind
+        """Return whether this leader may serve, given that the log is applied up to `applied`."""
+        is_ready = self.old_leases_expired and applied >= self.first_of_epoch
+        return is_ready and not self.successor and self._is_full_replica
 
     def lease_valid(self, now: float) -> bool:
-        """Whether a majority's answers to beats cover `now`. Asks the contact only when the known lease has run out."""
+        """Return whether the lease covers `now`. The beats are consulted only when the cached lease has run out."""
         if now >= self._lease_until:
-            self._look(now)
+            self._refresh_lease(now)
         return now < self._lease_until
 
-    def unheard(self, now: float, extension: float) -> bool:
-        """Whether no majority has answered for an election timeout plus `extension`."""
+    def has_lost_quorum(self, now: float, extension: float) -> bool:
+        """Return whether no majority has answered for an election timeout plus `extension`."""
         timeout_s = self._timing.election_min + extension
-        if now - max(self.began, self._heard_at) <= timeout_s:
+        if now - max(self.elected_at, self._majority_heard_at) <= timeout_s:
             return False
-        self._look(now)
-        return now - self._heard_at > timeout_s
+        self._refresh_lease(now)
+        return now - self._majority_heard_at > timeout_s
 
-    def _look(self, now: float) -> None:
-        confirmed = self._confirmed(now)
+    def _refresh_lease(self, now: float) -> None:
+        confirmed = self._majority_confirmed_at(now)
         self._lease_until = confirmed + self._timing.lease
-        self._heard_at = max(self._heard_at, confirmed)
+        self._majority_heard_at = max(self._majority_heard_at, confirmed)
 
-    def _confirmed(self, now: float) -> float:
+    def _majority_confirmed_at(self, now: float) -> float:
+        """Return the latest time at which a majority confirmed this leader, which itself counts as of `now`."""
         return reached_by_majority(
             self._membership,
             lambda voter: now if voter == self.replica else self._confirmed_at(voter),
@@ -142,26 +150,27 @@ class Leadership:
     # Replication progress
 
     def replicated(self, durable: int) -> int:
-        """The last position that a majority holds durably; the leader itself does up to `durable`."""
+        """Return the last position that a majority holds durably. The leader's own log is durable up to `durable`."""
         return reached_by_majority(
             self._membership, lambda voter: durable if voter == self.replica else self._progress[voter].match
         )
 
     def match_of(self, peer: int) -> int:
-        """The peer's match position: its log is durable and equal to the leader's up to there."""
+        """Return the position up to which the peer's log is durable and equal to the leader's."""
         return self._progress[peer].match
 
     def matched_by_all(self) -> int:
-        """The lowest match position among the voters."""
+        """Return the lowest match position among all peers, including learners."""
         return min((progress.match for progress in self._progress.values()), default=self._log.last_position)
 
     def substitute_for(self, peer: int) -> tuple[int, bool] | None:
-        """The follower that completes a quorum without `peer`, and whether its log is longer rather than as long.
+        """Return the follower that completes a quorum without `peer`, and whether it is strictly ahead of `peer`.
 
-        None unless the partition has just three voters, and both followers are receiving new entries.
+        The shell uses this to delay sending to `peer`. Returns None unless the partition has just three voters, both
+        followers are receiving new entries, and the other one is not behind.
         """
         membership = self._membership
-        if len(self._progress) != 2 or len(membership.voters) != 3 or membership.old_voters or self.handing_to:
+        if len(self._progress) != 2 or len(membership.voters) != 3 or membership.old_voters or self.successor:
             return None
         first, second = self._progress
         other = second if peer == first else first
@@ -171,14 +180,14 @@ class Leadership:
         return None if own.next < self._log.memory_first else (other, others.match > own.match)
 
     def has_for(self, peer: int) -> bool:
-        """Whether `append_for` has something to send or to fetch."""
+        """Return whether `append_for` has something to send or to fetch for this peer."""
         progress = self._progress.get(peer)
-        if progress is None or progress.waits():
+        if progress is None or progress.is_paused():
             return False
-        return progress.state == "probing" or progress.tell or progress.next <= self._log.last_position
+        return progress.state == "probing" or progress.needs_append or progress.next <= self._log.last_position
 
     def append_for(self, peer: int, max_bytes: int, commit: int) -> Append | Fetch | None:
-        """The next message for a peer, or a request to read entries from the log.
+        """Return the next Append for a peer, or a `Fetch` if its entries must first be read from the node's log.
 
         If the peer needs trimmed entries, this is an Append with `lowest` set. A peer that rejects it fetches a
         snapshot.
@@ -192,16 +201,16 @@ class Leadership:
         if progress.next > self._log.last_position:
             return self._append(peer, progress, (), commit)
         if progress.next < self._log.memory_first:
-            progress.fetching = progress.next
+            progress.fetching_from = progress.next
             return Fetch(peer, progress.next, max_bytes)
         return self._append(peer, progress, self._log.take(progress.next, max_bytes), commit)
 
     def fetched(self, peer: int, entries: Sequence[Entry], commit: int) -> Append | None:
-        """The message with the entries read for `peer`, or None if they are no longer needed."""
+        """Return the Append with the entries read for a `Fetch`, or None if the read failed or is out of date."""
         progress = self._progress.get(peer)
-        if progress is None or progress.fetching is None:
+        if progress is None or progress.fetching_from is None:
             return None
-        wanted, progress.fetching = progress.fetching, None
+        wanted, progress.fetching_from = progress.fetching_from, None
         if (
             not entries
             or entries[0].position != wanted
@@ -211,42 +220,43 @@ class Leadership:
         return self._append(peer, progress, tuple(entries), commit)
 
     def _append(self, peer: int, progress: Progress, entries: tuple[Entry, ...], commit: int) -> Append:
+        """Build the Append that starts at `progress.next`, and record it as sent."""
         previous = progress.next - 1
         epoch = self._log.epoch_at(previous)
         assert epoch is not None, "the epoch before the first position of a log is known"
-        progress.sent(previous + len(entries))
+        progress.record_sent(previous + len(entries))
         membership = self._history.at(previous) if progress.lowest else UNKNOWN
         return Append(
             self.replica, peer, self.epoch, previous, epoch, entries, commit, progress.lowest, membership, self._held
         )
 
-    def heard(self, reply: AppendReply) -> bool:
-        """Processes a peer's reply in this epoch. Returns whether its match position advanced."""
+    def record_reply(self, reply: AppendReply) -> bool:
+        """Process a peer's reply in this epoch. Return whether its match position advanced."""
         progress = self._progress.get(reply.sender)
         if progress is None:
             return False
         if reply.accepted:
             assert reply.match <= self._log.last_position, "a peer acknowledged what was never sent"
-            return progress.accepted(reply.match)
-        progress.refused(self._log.last_not_above(reply.match, reply.hint_epoch))
+            return progress.record_acceptance(reply.match)
+        progress.record_rejection(self._log.last_not_above(reply.match, reply.hint_epoch))
         return False
 
     def probe(self, peer: int) -> None:
-        """Falls back to probing: only the peer's `match` is still known."""
+        """Fall back to probing the peer, because the Appends in flight may have been lost."""
         progress = self._progress.get(peer)
         if progress is not None:
-            self._begin_anew(progress)
+            self._restart_probing(progress)
 
     def not_followed(self, peer: int) -> bool:
-        """The peer does not follow this epoch. Returns whether to send it an Append now."""
+        """Probe a peer that does not follow this epoch, unless an Append is under way. Return whether to send one."""
         progress = self._progress.get(peer)
-        if progress is None or progress.asked or progress.fetching is not None:
+        if progress is None or progress.is_awaiting_reply or progress.fetching_from is not None:
             return False
-        self._begin_anew(progress)
+        self._restart_probing(progress)
         return True
 
-    def _begin_anew(self, progress: Progress) -> None:
-        """Probes from the match position, or from the log's end if that was trimmed, as the peer may have more.
+    def _restart_probing(self, progress: Progress) -> None:
+        """Probe from the match position, or from the log's end if that was trimmed, as the peer may have more.
 
         A peer that has acknowledged nothing in this epoch probably has all earlier entries. Sending it the whole log
         would delay the new leader's first request.
@@ -254,21 +264,21 @@ class Leadership:
         known = progress.match + 1 if progress.match else self.first_of_epoch
         progress.become_probing(known if known >= self._log.first_position else self._log.last_position + 1)
 
-    def tell_held(self, durable: int, now: float) -> tuple[int, ...]:
-        """Computes the position that all live full members hold. Returns the log replicas to notify."""
+    def advance_held(self, durable: int, now: float) -> tuple[int, ...]:
+        """Raise the position that all live full members hold. Return the log replicas to notify of it."""
         matches = [
             progress.match
             for peer, progress in self._progress.items()
-            if not self._membership.is_log_only(peer) and now - self._confirmed_at(peer) < HELD_BY_LIVE_SECONDS
+            if not self._membership.is_log_only(peer) and now - self._confirmed_at(peer) < LIVE_PEER_TIMEOUT_S
         ]
         held = min(matches, default=durable)
         if held <= self._held:
             return ()
         self._held = min(held, durable)
-        told = tuple(peer for peer in self._progress if self._membership.is_log_only(peer))
-        for peer in told:
-            self._progress[peer].tell = True
-        return told
+        log_replicas = tuple(peer for peer in self._progress if self._membership.is_log_only(peer))
+        for peer in log_replicas:
+            self._progress[peer].needs_append = True
+        return log_replicas
 
     @property
     def installing(self) -> tuple[int, ...]:
@@ -285,8 +295,8 @@ class Leadership:
                 return True
         return False
 
-    def ask_again(self) -> tuple[int, ...]:
-        """Probes the peers that needed a snapshot again, and returns them."""
+    def probe_installing(self) -> tuple[int, ...]:
+        """Probe the peers that needed a snapshot, in case they have installed one, and return them."""
         peers = self.installing
         for peer in peers:
             self._progress[peer].become_probing(self._progress[peer].match + 1)

@@ -1,4 +1,4 @@
-"""Leader leases.
+"""Leader leases, which let a leader read without a round trip. They rest on *beats*, the heartbeats between nodes.
 
 A leader may read locally while a majority has answered a beat within the last lease period. It counts from the
 *sending* of the beat, on its own clock. Voters do not withhold votes. Instead, each vote reports the remainder of the
@@ -17,37 +17,36 @@ from trizone.replication.membership import Membership
 from trizone.replication.timing import Timing
 
 NEVER = float("-inf")
+"""The time of an event that has not happened. It is earlier than every real time."""
 
 
 class Contact(Protocol):
     """A replica's interface to its node's heartbeats. It does no per-partition work on each beat."""
 
     def answered_at(self) -> float:
-        """When this node last answered a beat that covered this replica, from any leader; `NEVER` if it did not."""
+        """Return when this node last answered a beat that covered this replica, from any leader, or `NEVER`."""
         ...
 
     def confirmed_at(self, peer: int, epoch: int) -> float:
-        """Sending time of the latest beat that replica `peer` answered and that covered this partition and epoch."""
+        """Return the sending time of the latest beat that replica `peer` answered for this partition and epoch."""
         ...
 
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
-        """This replica now knows `leader` (0: none) in `epoch`; the next beat sent or answered says so."""
+        """Make the next beat or reply reflect that this replica now knows `leader` (0: none) in `epoch`."""
         ...
 
     def members_changed(self, membership: Membership, epoch: int) -> None:
-        """These are the members now. `epoch`: the one in which this replica leads, 0 if it does not."""
+        """Adopt a new membership. `epoch` is the one in which this replica leads, or 0 if it does not lead."""
         ...
 
 
 class NoContact:
-    """For a replica without peers."""
+    """The `Contact` of a replica without peers: no beat is ever sent or answered."""
 
     def answered_at(self) -> float:
-        """There is nobody to answer."""
         return NEVER
 
     def confirmed_at(self, peer: int, epoch: int) -> float:  # noqa: ARG002
-        """Nobody confirms."""
         return NEVER
 
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
@@ -58,10 +57,13 @@ class NoContact:
 
 
 def lease_left(timing: Timing, answered_at: float, restarted_at: float, now: float) -> float:
-    """Seconds left of the lease that a voter may have answered last; `restarted_at` is `NEVER` for a new replica."""
+    """Return the seconds left of the last lease that a voter may have confirmed.
+
+    `restarted_at` is `NEVER` for a new replica.
+    """
     return max(0.0, max(answered_at, restarted_at) + timing.lease - now)
 
 
 def serve_from(timing: Timing, left: float, now: float) -> float:
-    """The earliest time at which a leader may serve, given a lease with `left` seconds remaining at `now`."""
+    """Return the earliest time at which a leader may serve, given a lease with `left` seconds remaining at `now`."""
     return now + left + timing.drift_margin

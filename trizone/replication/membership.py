@@ -1,4 +1,4 @@
-"""A partition's members and voters.
+"""A partition's members and voters (Raft's configuration), and their encoding as a log entry.
 
 Members are replicas. Those in neither `voters` nor `old_voters` are learners: they receive the log but count toward no
 quorum. While `old_voters` is not empty, the membership is joint and a quorum needs a majority of each set.
@@ -69,22 +69,22 @@ class Membership:
         return tuple(voter for voter in self.voters if not self.is_log_only(voter))
 
     def sets(self) -> tuple[tuple[int, ...], ...]:
-        """The sets that each need a majority of their own: two during a joint change, else one."""
+        """Return the sets of voters that each need a majority of their own: two during a joint change, else one."""
         return (self.voters, self.old_voters) if self.old_voters else (self.voters,)
 
     def replicas(self) -> tuple[int, ...]:
-        """Every voter of either set once."""
+        """Return the ids of the voters of both sets, each once. Learners are not included."""
         return tuple(dict.fromkeys(chain(self.voters, self.old_voters))) if self.old_voters else self.voters
 
     def member(self, replica: int) -> Member | None:
-        """The member of this id."""
+        """Return the member with this id, or None."""
         for member in self.members:
             if member.replica == replica:
                 return member
         return None
 
     def is_log_only(self, replica: int) -> bool:
-        """Whether this member keeps no state."""
+        """Return whether this member is a log replica, which keeps no state."""
         member = self.member(replica)
         return member is not None and member.log_only
 
@@ -94,9 +94,10 @@ class Membership:
         return any(member.log_only for member in self.members)
 
     def encode(self) -> bytes:
-        """Format byte, version, numbers of voters, old voters and members; voters, old voters; members.
+        """Encode the membership as the payload of a log entry.
 
-        Little-endian; a member is its id, its node and one byte, 1 for a log replica.
+        The layout, in little-endian: format byte; version; the numbers of voters, old voters and members; the voters;
+        the old voters; the members. A member is its id, its node and one byte, 1 for a log replica.
         """
         ids = (*self.voters, *self.old_voters)
         return b"".join(
@@ -110,7 +111,7 @@ class Membership:
 
     @classmethod
     def decode(cls, data: bytes) -> Membership:
-        """The inverse of `encode`, also of its first format. Raises ValueError for anything else."""
+        """Decode the output of `encode`, or the first format. Raises ValueError for anything else."""
         try:
             form, version, count = _HEAD.unpack_from(data)
             if form == _FORMAT_VOTERS:
@@ -136,6 +137,7 @@ UNKNOWN = Membership(())
 
 
 def _ids(data: bytes, at: int, count: int, *, whole: bool = False) -> tuple[int, ...]:
+    """Unpack `count` ids at offset `at`. With `whole`, they must end the data."""
     if whole and len(data) != at + 8 * count:
         raise ValueError("a membership of another length than it says")
     return struct.unpack_from(f"<{count}Q", data, at)

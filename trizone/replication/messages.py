@@ -1,4 +1,4 @@
-"""Messages between the replicas of one partition. Entry payloads are opaque bytes here.
+"""Raft's messages between the replicas of one partition. An epoch is Raft's term, and a position is its log index.
 
 `sender` and `to` are replica ids, which are never reused. The node that carries a message adds cluster id, node ids and
 incarnations; it never reaches a replica if those do not fit.
@@ -18,7 +18,7 @@ NORMAL, FIRST_OF_EPOCH, MEMBERSHIP = 0, 1, 2
 
 
 class Entry(msgspec.Struct, frozen=True, gc=False):
-    """One position of a partition's log."""
+    """One entry of a partition's log. Its payload is opaque here, unless `kind` is `MEMBERSHIP`."""
 
     epoch: int
     position: int
@@ -28,7 +28,10 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
 @dataclass(frozen=True, slots=True)
 class VoteRequest:
-    """Requests a vote, or a pre-vote if `pre` is set. `ordered`: the leader is handing over to the sender."""
+    """Raft's RequestVote, or a pre-vote request if `pre` is set.
+
+    `ordered`: the leader is handing over to the sender.
+    """
 
     sender: int
     to: int
@@ -41,7 +44,11 @@ class VoteRequest:
 
 @dataclass(frozen=True, slots=True)
 class VoteReply:
-    """A granted vote carries what is left, in seconds, of the lease that the voter last answered."""
+    """The reply to a `VoteRequest`.
+
+    A granted vote carries `lease_left`, the seconds left of the lease that the voter last confirmed to a leader. The
+    winner waits for that lease to expire before it serves.
+    """
 
     sender: int
     to: int
@@ -54,11 +61,11 @@ class VoteReply:
 
 
 class Append(msgspec.Struct, frozen=True):
-    """Entries that follow (`previous_position`, `previous_epoch`), and how far the log is committed.
+    """Raft's AppendEntries: the entries after (`previous_position`, `previous_epoch`), and the commit position.
 
-    `lowest`: the leader's log holds nothing before; a peer that cannot take it needs a snapshot of at least
-    `previous_position`, where `membership` was in force. `held`: up to there every full replica that is live has the
-    log, so that a log replica need not keep it.
+    `lowest`: the leader's log holds no earlier entries. A peer that rejects such an Append needs a snapshot that covers
+    `previous_position`, where `membership` was in force. `held`: every live full replica has the log up to there, so a
+    log replica, which has no state, may trim it.
     """
 
     sender: int
@@ -74,7 +81,11 @@ class Append(msgspec.Struct, frozen=True):
 
 
 class AppendReply(msgspec.Struct, frozen=True):
-    """`accepted`: the log is durable and equal up to `match`. Else the leader tries again from `match` (a hint)."""
+    """The reply to an `Append`.
+
+    If `accepted`, the sender's log is durable and equal to the leader's up to `match`. Otherwise `match` is the last
+    position at which the logs may agree, and `hint_epoch` is the sender's epoch there; the leader retries from it.
+    """
 
     sender: int
     to: int
@@ -97,5 +108,5 @@ Message: TypeAlias = VoteRequest | VoteReply | Append | AppendReply | HandOver
 
 
 def is_binding_vote(message: Message) -> bool:
-    """Whether the message gives or requests a vote, and not just a pre-vote."""
+    """Return whether the message requests or answers a real vote, and not just a pre-vote."""
     return isinstance(message, VoteRequest | VoteReply) and not message.pre

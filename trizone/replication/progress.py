@@ -1,14 +1,12 @@
-"""A leader's record of one peer's replication progress.
+"""A leader's record of one peer's replication progress, like `Progress` in etcd's Raft.
 
-The peer is in one of three states, each entered by one `become_` method:
-- probing: the point of divergence is unknown, and only one Append is in flight (`asked`). With `lowest`, the probe
-  starts at the leader's oldest entry;
+Positions are Raft's log indexes. The peer is in one of three states, each entered by one `become_` method:
+- probing: the point where the logs diverge is unknown, so only one Append is in flight at a time;
 - replicating: it accepted an Append, and `next` is ahead of `match` by the entries in flight;
-- installing: it rejected the lowest Append, so it needs a snapshot, and receives nothing until the next probe.
+- installing: it rejected the lowest Append, the one that starts where the leader's log starts. So it needs a snapshot,
+  and receives nothing until the next probe.
 
-Invariants:
-- match < next; up to `match` the peer's log is durable and equal to the leader's, unless its disk is damaged;
-- while `fetching` is set, entries from that position on are being read from the node's log for this peer.
+Invariant: match < next. Up to `match` the peer's log is durable and equal to the leader's, unless its disk is damaged.
 """
 
 from __future__ import annotations
@@ -19,41 +17,49 @@ from typing import Literal
 
 @dataclass(slots=True)
 class Progress:
-    """One peer, in the leader's epoch."""
+    """How much of the log one peer has and what to send it next. `Leadership` keeps one for each peer."""
 
     next: int
+    """The position of the next entry to send: Raft's nextIndex."""
     match: int = 0
+    """The highest position that the peer has acknowledged: Raft's matchIndex."""
     state: Literal["probing", "replicating", "installing"] = "probing"
-    asked: bool = False
-    fetching: int | None = None
+    is_awaiting_reply: bool = False
+    """Whether an Append was sent since the last reply or the start of probing."""
+    fetching_from: int | None = None
+    """While set, entries from this position on are being read from the node's log for this peer."""
     lowest: bool = False
-    tell: bool = False
+    """Whether the probe starts at the leader's oldest entry, so that there is nothing earlier to try."""
+    needs_append: bool = False
     """Whether to send an Append soon, even without entries, to deliver its other fields."""
 
-    def waits(self) -> bool:
-        """Whether sending is paused for a reply, a log read or a snapshot installation."""
-        return self.fetching is not None or self.state == "installing" or (self.asked and self.state == "probing")
+    def is_paused(self) -> bool:
+        """Return whether sending must wait for a probe's reply, a log read or a snapshot installation."""
+        is_probe_in_flight = self.is_awaiting_reply and self.state == "probing"
+        return self.fetching_from is not None or self.state == "installing" or is_probe_in_flight
 
-    def sent(self, last: int) -> None:
-        """An Append left whose last entry (or previous position) is `last`."""
-        self.asked = True
-        self.tell = False
+    def record_sent(self, last: int) -> None:
+        """Record that an Append was sent. `last` is its last entry's position or, if empty, its previous position."""
+        self.is_awaiting_reply = True
+        self.needs_append = False
         self.next = last + 1
 
-    def accepted(self, match: int) -> bool:
-        """The peer's log is durable up to `match`. Returns whether that is progress."""
-        news = match > self.match
-        if news:
+    def record_acceptance(self, match: int) -> bool:
+        """Record that the peer's log is durable up to `match`. Return whether the match position advanced."""
+        has_advanced = match > self.match
+        if has_advanced:
             self.match = match
         if self.next <= self.match:
-            self.next, self.fetching = self.match + 1, None
-        self.asked = False
+            self.next, self.fetching_from = self.match + 1, None
+        self.is_awaiting_reply = False
         if self.state != "replicating":
             self._become_replicating()
-        return news
+        return has_advanced
 
-    def refused(self, agreed: int) -> None:
-        """The logs agree at most up to `agreed`. A delayed rejection may understate this but never overstates it.
+    def record_rejection(self, agreed: int) -> None:
+        """Step back after a rejected Append, which shows that the logs agree at most up to `agreed`.
+
+        A delayed rejection may understate `agreed`, but never overstates it.
 
         A peer that rejects the lowest Append needs a snapshot. If a delayed rejection wrongly suggests this, the peer's
         reply to the lowest Append corrects it.
@@ -61,7 +67,7 @@ class Progress:
         A peer that rejects a probe may have lost what it acknowledged: damage in a log's last frame looks like
         an unfinished write. Lowering `match` is safe, because the commit position never falls.
         """
-        if self.state == "probing" and self.asked:
+        if self.state == "probing" and self.is_awaiting_reply:
             self.match = min(self.match, agreed)
         position = max(self.match, min(self.next - 1, agreed)) + 1
         if self.lowest:
@@ -71,10 +77,12 @@ class Progress:
 
     def become_probing(self, position: int, *, lowest: bool = False) -> None:
         """Probe from `position` on."""
-        self.state, self.next, self.lowest, self.asked, self.fetching = "probing", position, lowest, False, None
+        self.state, self.next, self.lowest = "probing", position, lowest
+        self.is_awaiting_reply, self.fetching_from = False, None
 
     def _become_replicating(self) -> None:
         self.state, self.lowest = "replicating", False
 
     def _become_installing(self, position: int) -> None:
-        self.state, self.next, self.lowest, self.asked, self.fetching = "installing", position, False, False, None
+        self.state, self.next, self.lowest = "installing", position, False
+        self.is_awaiting_reply, self.fetching_from = False, None

@@ -1,4 +1,7 @@
-"""Quorum calculations for simple and joint memberships."""
+"""Computes majorities of a Raft group's voters, for commits, leases and elections.
+
+During a change of voters the membership is *joint*, and needs a majority of both the old and the new set.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +14,17 @@ Number = TypeVar("Number", int, float)
 
 
 def reached_by_majority(membership: Membership, value_of: Callable[[int], Number]) -> Number:
-    """The greatest value that a majority of voters has reached: of each set, where there are two."""
+    """Return the greatest value that a majority of each set of voters has reached or exceeded.
+
+    `value_of` gives a voter's value. For match positions, the result is the last position that a majority holds.
+    """
     if not membership.old_voters:
         return _reached(membership.voters, value_of)
     return min(_reached(voters, value_of) for voters in membership.sets())
 
 
 def is_majority(membership: Membership, replicas: Container[int]) -> bool:
-    """Whether `replicas` holds a majority of the voters of each set."""
+    """Return whether `replicas` holds a majority of the voters of each set."""
     return all(2 * sum(voter in replicas for voter in voters) > len(voters) for voters in membership.sets())
 
 

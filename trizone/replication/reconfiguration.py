@@ -1,9 +1,12 @@
-"""Starts membership changes. `transitions.continue_change` completes them."""
+"""Starts a change of a Raft group's members, by appending the new membership to the leader's log.
+
+A change of voters passes through a joint membership (Raft §6), which `transitions.continue_change` ends.
+"""
 
 from __future__ import annotations
 
 from trizone.replication import transitions
-from trizone.replication.changes import Change, Promote, changed
+from trizone.replication.changes import Change, Promote, apply_change
 from trizone.replication.effects import Effects, EffectsBuilder
 from trizone.replication.state import State
 
@@ -15,19 +18,19 @@ class Reconfiguration:
         self._state = state
 
     def may_change(self) -> bool:
-        """Whether `change` may be called: while it serves, and every earlier change is done."""
+        """Return whether `change` may be called: the leader serves, and every earlier change is complete."""
         state = self._state
         return state.may_write() and state.membership_committed and not state.membership.joint
 
     def change(self, change: Change, now: float) -> Effects:  # noqa: ARG002
-        """Proposes one membership change, only while `may_change`. Raises ValueError, without effect, if invalid.
+        """Propose one membership change, only while `may_change`. Raises ValueError, without effect, if invalid.
 
         The leader leaves a joint membership automatically once it is committed.
         """
         state = self._state
         assert self.may_change(), "only a serving leader changes the membership, once at a time"
         assert state.leading is not None
-        membership = changed(state.membership, change)
+        membership = apply_change(state.membership, change)
         if isinstance(change, Promote):
             for voter in change.voters:
                 # The replica itself must have replied, so that replies from another replica on its node cannot count

@@ -1,15 +1,17 @@
-"""One replica's part in agreeing on a log of bytes: Raft's rules with leases. README.md draws the states.
+"""The entry point of Raft with leases: the state machine of one replica. README.md draws its states.
+
+The host, or *shell*, calls a `Replica` for each event: a message, a timer, a proposal, a flush or an apply. Each call
+returns the `Effects` to perform. The state in memory changes at once, but votes and acknowledgements wait for the
+flush. An epoch is Raft's term, and a position is its log index.
 
 Invariants (each is asserted here, or checked by the property tests after every step):
-- the epoch never falls; in one epoch this replica votes for one candidate, and the vote is flushed before it leaves;
-- applied <= what was handed out to apply <= min(commit, durable): what is applied is in the own log, after any crash;
-- entries up to `commit` are never replaced;
-- a leader commits entries by counting only in its own epoch, and older ones with them;
-- up to `matched`, a follower's log equals that of the leader of its epoch; it takes no leader's commit beyond that;
-- what lies before the log's first position is committed, and in a snapshot; a replica that has not applied it lacks its
-  state: it votes and acknowledges, since its log is whole, but it does not stand and applies nothing.
-
-Every call returns `Effects`; the state in memory moves at once, and what others may learn waits for the flush.
+- The epoch never falls. In one epoch the replica votes for one candidate, and flushes the vote before sending it.
+- applied <= applying <= min(commit, durable), so every applied entry is in the local log after any crash.
+- Entries up to `commit` are never replaced.
+- A leader counts copies only to commit entries of its own epoch. Older entries commit with them.
+- Up to `matched`, a follower's log equals that of its epoch's leader. It accepts no commit position beyond that.
+- Entries before the log's first position are committed and in a snapshot. A replica that has not applied them *lacks
+  its state*: it votes and acknowledges, since its log is intact, but it neither campaigns nor applies.
 """
 
 from __future__ import annotations
@@ -30,7 +32,10 @@ __all__ = ["MEMORY_BYTES", "Replica", "Role"]
 
 
 class Replica(State):
-    """The consensus state machine of one replica: its state, and the parts that hold the rules."""
+    """The consensus state machine of one replica: its `State`, and the parts that hold the rules.
+
+    Each part is created on first use and refers back to the replica. The shell also calls the parts directly.
+    """
 
     elections = cached_property(Elections)
     sending = cached_property(lambda replica: Sending(replica, replica.elections))
@@ -38,12 +43,15 @@ class Replica(State):
     snapshots = cached_property(SnapshotRules)
 
     def release_parts(self) -> None:
-        """End the reference cycles with the parts. They have no state, and any later use makes them again."""
-        for name in ("elections", "sending", "reconfiguration", "snapshots"):
-            vars(self).pop(name, None)
+        """Break the reference cycles with the parts, so that a dropped replica is freed without the garbage collector.
+
+        The parts have no state, and any later use creates them again.
+        """
+        _ = self.elections, self.sending, self.reconfiguration, self.snapshots  # `del` fails on a part not yet created
+        del self.elections, self.sending, self.reconfiguration, self.snapshots
 
     def tick(self, now: float) -> Effects:
-        """Does what is due at `now`; harmless at any other time."""
+        """Run the timer that is due at `now` (see `deadline`). A call at any other time is harmless."""
         effects = EffectsBuilder()
         if self.leading is not None:
             self.elections.tick_leader(self.leading, now, effects)
@@ -55,7 +63,10 @@ class Replica(State):
         return transitions.finish(self, effects)
 
     def step(self, message: Message, now: float) -> Effects:
-        """Takes one message from another replica of the partition, which may know of a later membership."""
+        """Process one message from another replica of the partition.
+
+        The sender need not be a known member, because it may have a later membership than this replica.
+        """
         effects = EffectsBuilder()
         if message.to != self.replica:
             return transitions.finish(self, effects)
@@ -71,19 +82,19 @@ class Replica(State):
             case VoteReply():
                 self.elections.step_vote_reply(message, now, effects)
             case HandOver():
-                if self.follows(message.epoch) and self.leader == message.sender and self.elections.may_stand():
+                if self.follows(message.epoch) and self.leader == message.sender and self.elections.may_campaign():
                     self.elections.campaign(now, effects, ordered=True)
         return transitions.finish(self, effects)
 
     def commit_heard(self, position: int, epoch: int) -> Effects:
-        """A beat of the leader of `epoch` said how far the log is committed."""
+        """Adopt the commit position from a heartbeat of the leader of `epoch`, if this replica follows it."""
         effects = EffectsBuilder()
         if self.follows(epoch):
-            transitions.hear_commit(self, position)
+            transitions.adopt_commit(self, position)
         return transitions.finish(self, effects)
 
     def propose(self, payloads: Sequence[bytes], now: float) -> Effects:  # noqa: ARG002
-        """Appends commands, at `last_position` + 1 and on. Only while `may_write` or `begins_log`."""
+        """Append commands to the log, from `last_position` + 1 on. Call it only while `may_write` or `begins_log`."""
         assert self.may_write() or self.begins_log, "only a serving leader proposes"
         effects = EffectsBuilder()
         first = self.log.last_position + 1
@@ -93,7 +104,7 @@ class Replica(State):
         return transitions.finish(self, effects)
 
     def flushed(self, position: int, epoch: int) -> Effects:
-        """The local log is durable up to the entry at `position`, whose epoch is `epoch`.
+        """Record that the local log is durable up to the entry at `position`, whose epoch is `epoch`.
 
         Position and epoch identify a log prefix, so a flush of entries that have since been replaced is ignored.
         """
@@ -104,8 +115,8 @@ class Replica(State):
         return transitions.finish(self, effects)
 
     def applied_to(self, position: int) -> Effects:
-        """Everything up to `position` is applied. A leader may begin to serve by it."""
-        assert position <= self.handed, "applied what was not handed out"
+        """Record that the shell has applied all entries up to `position`. This may let a new leader serve."""
+        assert position <= self.applying, "applied what was not handed out"
         effects = EffectsBuilder()
         if position > self.applied:
             served = self.may_write()
@@ -115,15 +126,15 @@ class Replica(State):
         return transitions.finish(self, effects)
 
     def loaded(self, entries: Sequence[Entry]) -> Effects:
-        """Entries that `Effects.load` asked for, from its first position on; none if the read must be repeated.
+        """Take the entries that the shell read for `Effects.load`. Pass none to have the read requested again.
 
         Entries that a snapshot has since covered, or that were loaded for a replaced state, are ignored.
         """
         effects = EffectsBuilder()
-        self.loading = False
-        if entries and entries[0].position == self.handed + 1 and not self.missing.state:
+        self.is_loading = False
+        if entries and entries[0].position == self.applying + 1 and not self.snapshot_need.lacks_state:
             assert entries[-1].position <= min(self.commit, self.durable), "loaded what is not committed"
             assert self.log.epoch_at(entries[-1].position) == entries[-1].epoch, "the node's log and the core disagree"
             effects.apply = tuple(entries)
-            self.handed = entries[-1].position
+            self.applying = entries[-1].position
         return transitions.finish(self, effects)

@@ -1,13 +1,15 @@
-"""Notices that a process has forgotten what it once flushed, such as after its disk was restored from a snapshot.
+"""Detects that a process has lost data that it once flushed, such as after its disk was restored from a snapshot.
 
-Each process counts the flushes of its log. Every message carries a *stamp* with the sender's count, and with the
-highest count that the sender has heard from the receiver. A process that learns of a higher count than its own has
-lost data, and must never vote or acknowledge again. After a start it first waits for the stamps of its peers.
+Raft is unsafe if a voter forgets its votes or entries. So each process counts the flushes of its log, and its peers
+remember that count as *witnesses*. Every message carries a *stamp* with the sender's count, and with the highest count
+that the sender has heard from the receiver. A process that learns of a higher count than its own has lost data, and
+must never vote or acknowledge again. After a start it first waits for its peers' stamps: the *roll call*. A *run* is
+the life of a process from one start to its end.
 
 Invariants:
 - Only synced flushes are counted, so a crash or a power cut never proves a loss.
-- A start does not raise the count, and earlier runs are compared with the count at the start. So a loss stays
-  provable until the process has gone on without its witnesses, and has then restarted.
+- A start does not raise the count, and earlier runs are compared with the count at the start. So a loss stays provable
+  until the process has gone on without its witnesses, and has then restarted.
 - A witness relies on no message of a run that began behind what it has heard.
 """
 
@@ -32,22 +34,24 @@ class RollCall:
 
     def __init__(self, run: int, flushes: int, heard: dict[int, Heard], on_loss: Callable[[str], None]) -> None:
         self.flushes = flushes
+        """This process's count. The host raises it after each flush."""
         self.heard = heard
         self.answered: set[int] = set()
         """The peers that have compared this run with what they knew."""
         self.is_waiting = False
-        """Set by the shell for a while after a start."""
+        """Whether `admits` requires the peers' answers. The host sets it for a while after a start."""
         self.has_forgotten = False
+        """Whether a stamp has proved that this process lost data."""
         self._run = run
         self._at_start = flushes
         self._on_loss = on_loss
 
     def stamp(self, peer: int = 0) -> bytes:
-        """The stamp for a message to this peer."""
+        """Return the stamp for a message to this peer."""
         return _STAMP.pack(self._run, self._at_start, self.flushes, *self.heard.get(peer, _NOTHING))
 
     def hear(self, peer: int, stamp: bytes) -> bool:
-        """Take a message's stamp, and return whether the message counts. Older releases send none."""
+        """Process a message's stamp, and return whether the message may be used. Older releases send no stamp."""
         if len(stamp) < _STAMP.size:
             self.answered.add(peer)
             return not self.has_forgotten
@@ -63,15 +67,16 @@ class RollCall:
         return True
 
     def check(self, stamp: bytes) -> None:
-        """Take the stamp of a witness whose own count is of no interest here."""
+        """Check a witness's stamp for evidence of a loss here, without recording the witness's own count."""
         if len(stamp) >= _STAMP.size:
             self._compare(*_STAMP.unpack_from(stamp)[3:])
 
     def admits(self, peers: Iterable[int]) -> bool:
-        """Whether this process may vote and acknowledge in a group with these other voters."""
+        """Return whether this process may vote and acknowledge in a group with these other voters."""
         return not self.has_forgotten and (not self.is_waiting or self.answered.issuperset(peers))
 
     def _compare(self, run: int, flushes: int) -> None:
+        """Report a loss if a witness has heard this `run` and count from this process, and they are ahead of it."""
         is_lost = flushes > self.flushes if run == self._run else _began_behind(self._run, self._at_start, run, flushes)
         if is_lost and not self.has_forgotten:
             self.has_forgotten = True
@@ -82,4 +87,5 @@ class RollCall:
 
 
 def _began_behind(run: int, at_start: int, known_run: int, known_flushes: int) -> bool:
+    """Return whether `run` started with fewer flushes, or in an older incarnation, than is known of its process."""
     return at_start < known_flushes or run >> RUN_BITS < known_run >> RUN_BITS

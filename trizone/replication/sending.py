@@ -1,4 +1,9 @@
-"""The leader's half of log replication: what each peer gets next, and what its reply means."""
+"""The leader's half of log replication: what each peer gets next, and what its reply means.
+
+Sending is pulled. `Effects.wake_peers` notifies the host (the *shell*) that a peer has something to receive, and the
+shell calls `append_for` when its stream to that peer (the *lane*) is free. `Leadership` keeps the peers' progress. On a
+replica that does not lead, nothing is sent.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,7 @@ class Sending:
 
     @property
     def installing_peers(self) -> tuple[int, ...]:
-        """On a leader, the peers that its log cannot bring up to date, as far as is known."""
+        """On a leader, the peers that are known to need a snapshot."""
         state = self._state
         return () if state.leading is None else state.leading.installing
 
@@ -29,12 +34,12 @@ class Sending:
         return state.leading is not None and state.leading.has_waiting_peers
 
     def substitute_for(self, peer: int) -> tuple[int, bool] | None:
-        """On a leader, as `Leadership.substitute_for`."""
+        """Return the follower that completes a quorum without `peer`; see `Leadership.substitute_for`."""
         state = self._state
         return None if state.leading is None else state.leading.substitute_for(peer)
 
     def append_for(self, peer: int, max_bytes: int) -> Append | Fetch | None:
-        """What to send to a peer now that its lane is free: at least one entry, else as many as fit in `max_bytes`.
+        """Return what to send to a peer, or None. An Append holds the entries that fit in `max_bytes`, or else one.
 
         A `Fetch` asks the shell to read entries that are no longer in memory, and to call `fetched` with them.
         """
@@ -42,18 +47,18 @@ class Sending:
         return None if state.leading is None else state.leading.append_for(peer, max_bytes, state.commit)
 
     def fetched(self, peer: int, entries: tuple[Entry, ...]) -> Append | None:
-        """The message that carries what `Fetch` asked for; None if no longer wanted. No entries: the read failed."""
+        """Return the Append for the entries of a `Fetch`, or None if no longer needed. Pass none if the read failed."""
         state = self._state
         return None if state.leading is None else state.leading.fetched(peer, entries, state.commit)
 
     def lane_broken(self, peer: int) -> None:
-        """The batch with this peer's Append was lost or not answered in time. `has_for` is then true: ask again."""
+        """Probe the peer again, because its Append was lost or timed out. The shell must then call `append_for`."""
         state = self._state
         if state.leading is not None:
             state.leading.probe(peer)
 
     def not_followed(self, peer: int) -> Effects:
-        """A peer answered a beat but does not follow this epoch: an Append, empty if need be, will tell it."""
+        """Send an Append, even an empty one, to a peer whose heartbeat reply says it does not follow this epoch."""
         state = self._state
         effects = EffectsBuilder()
         if state.leading is not None and state.leading.not_followed(peer):
@@ -61,30 +66,30 @@ class Sending:
         return transitions.finish(state, effects)
 
     def ask_installing(self) -> Effects:
-        """Called periodically on a leader: probes the peers that needed a snapshot."""
+        """Probe the peers that needed a snapshot, in case they have installed one. Called periodically."""
         state = self._state
         effects = EffectsBuilder()
         if state.leading is not None:
-            transitions.wake(state, effects, state.leading.ask_again())
+            transitions.wake(state, effects, state.leading.probe_installing())
         return transitions.finish(state, effects)
 
     def tell_held(self, now: float) -> Effects:
-        """Called periodically on a leader: sends log replicas the position up to which they may trim."""
+        """Send log replicas, which have no state, the position up to which they may trim. Called periodically."""
         state = self._state
         effects = EffectsBuilder()
         if state.leading is not None:
-            transitions.wake(state, effects, state.leading.tell_held(state.durable, now))
+            transitions.wake(state, effects, state.leading.advance_held(state.durable, now))
         return transitions.finish(state, effects)
 
     def step_append_reply(self, message: AppendReply, now: float, effects: EffectsBuilder) -> None:
-        """Records a peer's progress, and commits what it can."""
+        """Record a peer's progress, commit what a majority now has, and continue sending to the peer."""
         state = self._state
         if message.epoch > state.epoch:
             transitions.raise_epoch(state, message.epoch, now, effects)
         leading = state.leading
         if leading is None or message.epoch < state.epoch:
             return
-        if leading.heard(message):
+        if leading.record_reply(message):
             transitions.advance_commit(state, effects)
             transitions.trim_memory(state)
             self._elections.continue_hand_over(leading, now, effects)

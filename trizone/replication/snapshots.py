@@ -1,4 +1,9 @@
-"""How snapshots replace a replica's applied state and the beginning of its log."""
+"""The rules by which snapshots replace a Raft replica's applied state and the beginning of its log.
+
+The host (the *shell*) transfers and stores snapshots, and reports each step here. Installing a peer's snapshot takes
+`install`, then `installed`. Rebuilding the state locally takes `lose_state`, then `restored`. An epoch is Raft's term,
+and a position is its log index.
+"""
 
 from __future__ import annotations
 
@@ -10,26 +15,27 @@ from trizone.replication.state import State
 
 
 class SnapshotRules:
-    """The steps that the shell reports while it trims, installs or restores."""
+    """Updates one replica as its shell trims the log, installs a snapshot or rebuilds the state."""
 
     def __init__(self, state: State) -> None:
         self._state = state
 
     def trimmed(self, first_position: int) -> None:
-        """The node's log now begins there; a durable snapshot of this node's covers what came before."""
+        """Record that the node's log now begins at `first_position`. A durable local snapshot covers the rest."""
         state = self._state
         assert first_position - 1 <= state.applied, "trimmed what is not applied"
         state.log.trim(first_position)
         state.history.forget(first_position - 1)
 
     def install(self, position: int, epoch: int, membership: Membership) -> Effects:
-        """A snapshot that covers `wanted_snapshot` is durable on this node; (position, epoch) is its last entry.
+        """Begin to install a snapshot that covers `wanted_snapshot` and is durable on this node.
 
-        `membership` was in force there. The shell puts its state in place once what these effects hold is durable, and
-        then calls `installed`.
+        (`position`, `epoch`) is its last entry, and `membership` was in force there. The log is kept if it has that
+        entry, and is otherwise discarded. Once the returned effects are durable, the shell puts the snapshot's state in
+        place and calls `installed`.
         """
         state = self._state
-        state.missing.begin(position)
+        state.snapshot_need.begin_install(position)
         effects = EffectsBuilder()
         restarts = state.log.epoch_at(position) != epoch
         if restarts:
@@ -38,46 +44,46 @@ class SnapshotRules:
             effects.covered = Covered(epoch, position, False, state.history.at(position))
         state.durable = max(state.durable, position)
         state.matched = max(state.matched, position)
-        state.handed = position
+        state.applying = position
         transitions.commit_to(state, position)
         return transitions.finish(state, effects)
 
     def installed(self) -> Effects:
-        """The snapshot announced by `install` is now the applied state. Applying resumes from there."""
+        """Resume applying, now that the snapshot announced by `install` is the applied state."""
         state = self._state
         effects = EffectsBuilder()
-        state.missing.state = False
-        state.applied = state.handed
+        state.snapshot_need.lacks_state = False
+        state.applied = state.applying
         transitions.trim_memory(state)
         return transitions.finish(state, effects)
 
     def want_state(self, covers: int) -> None:
-        """Requests a snapshot that covers this position, for damage that local repair cannot fix.
+        """Request a snapshot that covers this position, for damage that local repair cannot fix.
 
         The replica keeps running while it waits.
         """
         state = self._state
-        state.missing.renew(max(covers, state.log.first_position - 1))
+        state.snapshot_need.request_repair(max(covers, state.log.first_position - 1))
 
     def want_no_state(self) -> None:
-        """Cancels `want_state`, because no peer can supply a snapshot now."""
+        """Cancel `want_state`, because no peer can supply a snapshot now."""
         state = self._state
-        state.missing.give_up()
+        state.snapshot_need.cancel_repair()
 
     def lose_state(self, now: float) -> Effects:
-        """The applied state counts as missing until `restored` or `installed` is called."""
+        """Stop leading, campaigning and applying, until `restored` or `installed` reports a new applied state."""
         state = self._state
         effects = EffectsBuilder()
         if state.leading is not None or state.ballot is not None:
             transitions.become_follower(state, 0 if state.role != "follower" else state.leader, now, effects)
-        state.missing.state = True
+        state.snapshot_need.lacks_state = True
         return transitions.finish(state, effects)
 
     def restored(self, position: int) -> Effects:
-        """After `lose_state`: the state was rebuilt as of this position. Applying resumes from there."""
+        """Resume applying after `lose_state`, now that the state is rebuilt as of `position`."""
         state = self._state
-        assert state.missing.state, "the state is there"
+        assert state.snapshot_need.lacks_state, "the state is there"
         assert state.log.first_position - 1 <= position <= state.durable, "the log does not go on from there"
-        state.missing = SnapshotNeed(False, None)
-        state.applied = state.handed = position
+        state.snapshot_need = SnapshotNeed(False, None)
+        state.applied = state.applying = position
         return transitions.finish(state, EffectsBuilder())

@@ -1,4 +1,8 @@
-"""A replica's state, and the questions that it answers without changing."""
+"""The state of one Raft replica, and the read-only queries on it.
+
+`Replica` extends `State` with the event handlers. An epoch is Raft's term, and a position is its log index. The *shell*
+is the host that does the I/O. Replica id 0 means nobody. Times are seconds on the shell's clock.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ Role = Literal["leader", "follower", "candidate"]
 
 MEMORY_BYTES = 4 * 1024 * 1024
 """Default size of a leader's entry cache for slow peers. Unapplied entries are kept regardless of it."""
-IN_SYNC_UNAPPLIED = 1_000
+IN_SYNC_UNAPPLIED_MAX = 1_000
 """Committed entries that a replica in sync may still have to apply: under load there are always some."""
 
 
@@ -49,6 +53,7 @@ class State:
         doubt_seconds: float = 0.0,
     ) -> None:
         self.replica = replica
+        """This replica's id."""
         self.log_only = log_only
         self.timing = timing
         self.role: Role = "follower"
@@ -58,33 +63,48 @@ class State:
         self.commit = self.applied = applied
         self.log = Log(log)
         self.durable = self.log.last_position
+        """The last position that is flushed to the local log."""
         assert applied <= self.durable, "applied what the log does not hold"
         if log_only:
             applied = self.applied = self.log.first_position - 1
-        self.missing = SnapshotNeed.at_start(applied, self.log.first_position)
+        self.snapshot_need = SnapshotNeed.at_start(applied, self.log.first_position)
         self.commit = max(self.commit, self.log.first_position - 1)
         self.history = History([(0, membership), *log.memberships])
         self.membership = self.history.current
         self.voters = frozenset(self.membership.replicas())
+        """The voters of the current membership; of both sets if it is joint."""
         self.random = random
         self.restarted_at = restarted_at
         self.contact: Contact = contact or NoContact()
         self.contact.members_changed(self.membership, 0)
         self.memory_bytes = memory_bytes
-        self.handed = applied
-        self.loading = False
-        self.matched = self.heard_commit = self.commit
+        self.applying = applied
+        """The last position that was given to the shell to apply."""
+        self.is_loading = False
+        """Whether the shell is reading entries for `Effects.load`."""
+        self.matched = self.known_commit = self.commit
+        """On a follower, the log is known to equal the leader's up to `matched`.
+
+        `known_commit` is the highest commit position heard. `commit` follows it only as far as `matched`.
+        """
         self.followed_at = NEVER
+        """When it last became a follower. This counts as contact with the leader before the first heartbeat."""
         self.leader_commit = 0
         """The commit position in the leader's latest append, even if that append was rejected."""
         self.held = 0
-        """On a log replica, up to where every live full replica has the log, as the leader said."""
+        """On a log replica, the position up to which all live full replicas have the log, so that it may trim."""
         self.doubt = Doubt(doubt_seconds)
         self.is_contradicted = False
         """A leader's log differs in a committed entry, so a majority has lost data. No append is answered any more."""
         self.ballot: Ballot | None = None
+        """The votes or pre-votes collected so far, while this replica campaigns."""
         self.leading: Leadership | None = None
+        """The leader's state, while this replica leads."""
         self.stand_at: float | None = now + self.election_timeout()
+        """The election deadline: when to start a pre-vote.
+
+        None on a leader, and on a follower whose leader is monitored by the node's heartbeats.
+        """
         self.yields_until = NEVER
         """Until then, this replica lets a peer whose pre-vote it would grant campaign first."""
 
@@ -95,18 +115,18 @@ class State:
 
     @property
     def first_position(self) -> int:
-        """The first position of the log, as this core uses it."""
+        """The first position that has not been trimmed from the log."""
         return self.log.first_position
 
     @property
     def wanted_snapshot(self) -> int | None:
-        """The position that a snapshot must cover to be of use here; None while none is needed."""
-        return self.missing.wanted
+        """The position that a snapshot must cover to be useful here, or None if none is needed."""
+        return self.snapshot_need.wanted
 
     @property
     def lacks_state(self) -> bool:
-        """Whether the applied state is not there, or is just being replaced."""
-        return self.missing.state
+        """Whether the applied state is missing or is being replaced."""
+        return self.snapshot_need.lacks_state
 
     @property
     def electing(self) -> bool:
@@ -119,14 +139,14 @@ class State:
     def begins_log(self) -> bool:
         """Whether it leads, and the log holds only its epoch's opening entry. It may propose before that commits."""
         leading = self.leading
-        if leading is None or leading.handing_to or self.log_only:
+        if leading is None or leading.successor or self.log_only:
             return False
         return leading.first_of_epoch == self.log.last_position == 1
 
     @property
     def handing_over(self) -> bool:
-        """Whether it leads and has stopped serving for a successor."""
-        return self.leading is not None and bool(self.leading.handing_to)
+        """Whether it leads but has stopped serving, in order to transfer leadership."""
+        return self.leading is not None and bool(self.leading.successor)
 
     @property
     def only_epoch_start_unapplied(self) -> bool:
@@ -140,73 +160,73 @@ class State:
 
     @property
     def committed_membership(self) -> Membership:
-        """The last one that is known to be committed."""
+        """The latest membership that is known to be committed."""
         return self.history.at(self.commit)
 
     def membership_at(self, position: int) -> Membership:
-        """The membership in force after this position of the log, which is not before its beginning."""
+        """Return the membership in force after `position`, which must not precede the log's base."""
         return self.history.at(position)
 
     def epoch_at(self, position: int) -> int | None:
-        """The epoch at a position in the log or at its base; otherwise None."""
+        """Return the epoch at a position in the log or at its base; otherwise None."""
         return self.log.epoch_at(position)
 
     def match_of(self, peer: int) -> int | None:
-        """On a leader, the peer's match position. None on other replicas and for the leader itself."""
+        """Return the peer's match position on a leader; None on other replicas and for the leader itself."""
         return None if self.leading is None or peer == self.replica else self.leading.match_of(peer)
 
     def has_for(self, peer: int) -> bool:
-        """Whether `append_for` would return something for this peer."""
+        """Return whether `Sending.append_for` has something for this peer."""
         return self.leading is not None and self.leading.has_for(peer)
 
     def follows(self, epoch: int) -> bool:
-        """Whether it follows the leader of `epoch`: only then does its node answer that leader's beats for it."""
+        """Return whether it follows the leader of `epoch`. Only then does its node confirm that leader's lease."""
         return epoch == self.epoch and self.leader not in (0, self.replica)
 
     def in_sync(self, now: float) -> bool:
-        """Whether this replica votes, is in contact with a leader or a majority, and has what is committed."""
-        if self.missing.state or self.missing.wanted is not None:
+        """Return whether this replica votes, is in contact with a leader or a majority, and has what is committed."""
+        if self.snapshot_need.lacks_state or self.snapshot_need.wanted is not None:
             return False
         if self.membership.joint:  # the old voters still need a majority, and one of them may be lost
             return False
-        if not self.is_voter(self.replica) or self.commit - self.applied > IN_SYNC_UNAPPLIED:
+        if not self.is_voter(self.replica) or self.commit - self.applied > IN_SYNC_UNAPPLIED_MAX:
             return False
         if self.leading is not None:
             return self.leading.lease_valid(now)
         return self.hears_leader(now) and self.commit >= self.leader_commit
 
     def may_read(self, now: float) -> bool:
-        """Whether the applied state is current. Check this after receiving a request and before replying."""
+        """Return whether it may serve a strong read. Check this after receiving a request and before replying."""
         return self.may_write() and self.leading is not None and self.leading.lease_valid(now)
 
     def may_write(self) -> bool:
-        """Whether `propose` may be called. A refusal is an answer from state: it needs `may_read` as well."""
+        """Return whether `propose` may be called. Rejecting a write reveals state, so that needs `may_read` too."""
         return self.leading is not None and self.leading.serves(self.applied)
 
     def deadline(self) -> float | None:
-        """When `tick` is next wanted; None while a leader is known and nothing is under way."""
+        """Return when `tick` must next be called, or None while a leader is known and nothing is under way."""
         if self.leading is None:
             return self.stand_at
-        if self.leading.waited and not (self.leading.handing_to or self.leading.retires):
+        if self.leading.old_leases_expired and not (self.leading.successor or self.leading.must_hand_over):
             return None
-        wanted = [] if self.leading.waited else [self.leading.serve_from]
-        if self.leading.handing_to:
-            wanted.append(self.leading.hand_over_until)
-        elif self.leading.retires:
-            wanted.append(self.leading.began)
+        wanted = [] if self.leading.old_leases_expired else [self.leading.serve_from]
+        if self.leading.successor:
+            wanted.append(self.leading.hand_over_deadline)
+        elif self.leading.must_hand_over:
+            wanted.append(self.leading.elected_at)
         return min(wanted, default=None)
 
     def is_voter(self, replica: int) -> bool:
-        """Whether a replica votes in the current membership."""
+        """Return whether a replica votes in the current membership."""
         return replica in self.voters
 
     def hears_leader(self, now: float) -> bool:
-        """Whether a leader was in contact within one lease."""
+        """Return whether a leader is known and was in contact within the last lease period."""
         if not self.leader:
             return False
         return now - max(self.contact.answered_at(), self.followed_at) < self.timing.lease
 
     def election_timeout(self) -> float:
-        """A fresh random timeout. Log replicas wait longer, so that replicas that can serve campaign first."""
+        """Draw a random timeout. Log replicas wait longer, so that replicas that can serve campaign first."""
         extra_delay = self.timing.election_max if self.log_only else 0.0
         return extra_delay + self.random.uniform(self.timing.election_min, self.timing.election_max)

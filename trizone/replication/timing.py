@@ -10,13 +10,16 @@ class Timing:
     """Election and lease timing. For safety, all nodes of a cluster must use the same `lease` and `drift`."""
 
     beat: float = 0.150
+    """The interval between heartbeats."""
     lease: float = 0.600
+    """How long a leader may serve reads after sending a heartbeat that a majority has answered."""
     election_min: float = 0.700
     election_max: float = 1.100
+    """Election timeouts are drawn at random between `election_min` and this."""
     drift: float = 0.01
     """How much faster or slower than real time any node's clock may run: 0.01 is one per cent."""
     flush_hang: float = 1.0
-    """A leader whose flush takes longer hands over; the node's log watches that."""
+    """A leader whose log flush takes longer than this transfers its leadership. The host checks that."""
 
     def __post_init__(self) -> None:
         if not 0 < self.beat < self.lease <= self.election_min <= self.election_max:

@@ -1,10 +1,14 @@
-"""The state transitions that elections, log replication and snapshots share."""
+"""The changes to a Raft replica's `State` that elections, log replication and snapshots share.
+
+The functions change the state in place, and add work for the host (the *shell*) to `effects`. The replica's event
+handlers end with `finish`. An epoch is Raft's term, and a position is its log index.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from trizone.replication.changes import left
+from trizone.replication.changes import leave_joint
 from trizone.replication.effects import Covered, Effects, EffectsBuilder, HardState
 from trizone.replication.leadership import Leadership
 from trizone.replication.membership import Membership
@@ -13,7 +17,7 @@ from trizone.replication.state import Role, State
 
 
 def raise_epoch(state: State, epoch: int, now: float, effects: EffectsBuilder) -> None:
-    """Enters a later epoch as a follower without a leader or a vote."""
+    """Enter a later epoch as a follower without a leader or a vote."""
     set_role(state, "follower", epoch, 0, now, effects)
     state.ballot, state.leading, state.vote = None, None, 0
     effects.save = HardState(epoch, 0)
@@ -21,10 +25,10 @@ def raise_epoch(state: State, epoch: int, now: float, effects: EffectsBuilder) -
 
 
 def become_follower(state: State, leader: int, now: float, effects: EffectsBuilder) -> None:
-    """Follows `leader` in this epoch. With 0 the leader is unknown, and the replica campaigns after a timeout."""
-    goes_on = leader and state.role == "follower" and state.leader == leader
+    """Follow `leader` in this epoch. With 0 the leader is unknown, and the replica campaigns after a timeout."""
+    is_same_leader = leader and state.role == "follower" and state.leader == leader
     set_role(state, "follower", state.epoch, leader, now, effects)
-    if goes_on:
+    if is_same_leader:
         # It was about to campaign. Heartbeats report each silence only once, so restart their timer.
         state.contact.changed(state.epoch, leader, False, now)
     state.ballot, state.leading = None, None
@@ -33,10 +37,10 @@ def become_follower(state: State, leader: int, now: float, effects: EffectsBuild
 
 
 def set_role(state: State, role: Role, epoch: int, leader: int, now: float, effects: EffectsBuilder) -> None:
-    """Records role, epoch and leader, and reports a change to the shell and the heartbeats."""
+    """Record role, epoch and leader, and report any change to the shell and the heartbeats."""
     assert epoch >= state.epoch, "epochs never fall"
     if epoch > state.epoch:
-        state.matched = state.heard_commit = state.commit
+        state.matched = state.known_commit = state.commit
     if (role, epoch, leader) != (state.role, state.epoch, state.leader):
         effects.role_changed = True
         state.role, state.epoch, state.leader = role, epoch, leader
@@ -44,7 +48,7 @@ def set_role(state: State, role: Role, epoch: int, leader: int, now: float, effe
 
 
 def append_own(state: State, entries: list[Entry], effects: EffectsBuilder) -> None:
-    """Appends a leader's own entries and wakes its peers."""
+    """Append entries that this leader has created, and have them sent to its peers."""
     assert state.leading is not None, "only a leader appends of its own accord"
     state.log.append(entries)
     effects.append.extend(entries)
@@ -54,13 +58,13 @@ def append_own(state: State, entries: list[Entry], effects: EffectsBuilder) -> N
 
 
 def append_membership(state: State, membership: Membership, effects: EffectsBuilder) -> None:
-    """Appends a membership, which takes effect immediately."""
+    """Append a membership to the leader's log. It takes effect immediately."""
     entry = Entry(state.epoch, state.log.last_position + 1, membership.encode(), MEMBERSHIP)
     append_own(state, [entry], effects)
 
 
 def membership_changed(state: State, effects: EffectsBuilder) -> None:
-    """The membership changed because a membership entry was appended or truncated."""
+    """Adopt the log's latest membership, after a membership entry was appended or truncated, or the log was reset."""
     state.membership = state.history.current
     state.voters = frozenset(state.membership.replicas())
     effects.membership_changed = True
@@ -70,13 +74,13 @@ def membership_changed(state: State, effects: EffectsBuilder) -> None:
 
 
 def wake(state: State, effects: EffectsBuilder, peers: Sequence[int]) -> None:
-    """Asks the shell to send to each of these peers that has something to receive."""
+    """Ask the shell to send to each of these peers that has something to receive."""
     if state.leading is not None:
         effects.wake_peers += filter(state.leading.has_for, peers)
 
 
 def advance_commit(state: State, effects: EffectsBuilder) -> None:
-    """On a leader, commits what a majority has flushed, if that ends in its own epoch."""
+    """On a leader, commit what a majority has flushed, if that ends in its own epoch (Raft §5.4.2)."""
     if state.leading is not None and state.commit < state.log.last_position:
         position = state.leading.replicated(state.durable)
         if position > state.commit and state.log.epoch_at(position) == state.epoch:
@@ -85,36 +89,39 @@ def advance_commit(state: State, effects: EffectsBuilder) -> None:
 
 
 def continue_change(state: State, leading: Leadership, effects: EffectsBuilder) -> None:
-    """Leaves a committed joint membership. A leader outside the new membership hands over.
+    """Finish a committed membership change: leave a joint membership, or hand over if the leader no longer votes.
 
-    Older leases have expired by then. They may depend on the old voters alone, so a leader elected by the new
-    voters would not learn of them.
+    This waits until older leaders' leases have expired. They may depend on the old voters alone, so a leader elected by
+    the new voters would not learn of them.
     """
-    if not leading.waited or leading.handing_to:
+    if not leading.old_leases_expired or leading.successor:
         return
     if state.commit < max(state.history.position, leading.first_of_epoch):
         return
     if state.membership.joint and not state.log_only:
-        append_membership(state, left(state.membership), effects)
+        append_membership(state, leave_joint(state.membership), effects)
     elif state.replica not in state.voters:
-        leading.retires = True
+        leading.must_hand_over = True
 
 
-def hear_commit(state: State, position: int) -> None:
-    """Adopts the leader's commit position, as far as both logs are known to match."""
-    state.heard_commit = max(state.heard_commit, position)
-    commit_to(state, min(state.heard_commit, state.matched))
+def adopt_commit(state: State, position: int) -> None:
+    """Adopt the leader's commit position, as far as both logs are known to match.
+
+    A restarted replica stops doubting its log (`election.Doubt`) once it has all that the leader has committed.
+    """
+    state.known_commit = max(state.known_commit, position)
+    commit_to(state, min(state.known_commit, state.matched))
     if state.doubt.seconds and position <= state.matched and state.log.epoch_at(position) == state.epoch:
         state.doubt.end()  # before its first commit, a leader does not know how much is committed
 
 
 def commit_to(state: State, position: int) -> None:
-    """Raises the commit position."""
+    """Raise the commit position. It never falls."""
     state.commit = max(state.commit, position)
 
 
 def reset_log(state: State, position: int, epoch: int, membership: Membership, effects: EffectsBuilder) -> None:
-    """Resets the log to a snapshot at `position`, where `membership` was in force."""
+    """Discard the log, and continue after a snapshot at `position`, where `membership` was in force."""
     state.log.restart(position, epoch)
     state.history.restart(position, membership)
     state.durable = position
@@ -124,7 +131,7 @@ def reset_log(state: State, position: int, epoch: int, membership: Membership, e
 
 
 def trim_memory(state: State) -> None:
-    """Evicts cached entries that neither apply nor a peer needs, and applied ones beyond the cache size."""
+    """Evict cached entries that are applied and that no peer needs, and applied ones beyond the cache size."""
     if state.leading is None:
         state.log.forget(state.applied)
     elif state.log.memory_first <= state.applied:
@@ -133,16 +140,19 @@ def trim_memory(state: State) -> None:
 
 
 def finish(state: State, effects: EffectsBuilder) -> Effects:
-    """Adds the entries that can now be applied, or the request to load them."""
+    """Build the effects, adding the entries that can now be applied, or a request to load them from disk.
+
+    A log replica has no state, so its entries count as applied at once.
+    """
     upto = min(state.commit, state.durable)
     if state.log_only:
-        state.handed = state.applied = max(upto, state.handed)
-    elif upto > state.handed and not state.loading and not state.missing.state:
-        first = state.handed + 1
+        state.applying = state.applied = max(upto, state.applying)
+    elif upto > state.applying and not state.is_loading and not state.snapshot_need.lacks_state:
+        first = state.applying + 1
         if first >= state.log.memory_first:
             effects.apply += state.log.between(first, upto)
-            state.handed = upto
-        elif state.applied == state.handed:
-            state.loading = True
+            state.applying = upto
+        elif state.applied == state.applying:
+            state.is_loading = True
             effects.load = (first, min(upto, state.log.memory_first - 1))
     return effects.build()

@@ -67,7 +67,7 @@ def takes_an_old_replicas_acknowledgement_for_its_successors(patch: pytest.Monke
 def stands_without_being_a_voter(patch: pytest.MonkeyPatch, world: MembershipWorld) -> None:
     """Learners and removed replicas seek leadership as voters do."""
     world.faults = ("isolate", "freeze", "rumour")
-    patch.setattr(Elections, "may_stand", lambda self: not self._state.missing.state)
+    patch.setattr(Elections, "may_campaign", lambda self: not self._state.snapshot_need.lacks_state)
 
 
 def keeps_a_membership_that_was_replaced(patch: pytest.MonkeyPatch, _: MembershipWorld) -> None:
@@ -88,8 +88,8 @@ def leaves_a_joint_membership_before_it_is_committed(patch: pytest.MonkeyPatch, 
 
 def serves_without_a_state(patch: pytest.MonkeyPatch, _: MembershipWorld) -> None:
     """A log replica that was elected goes on to lead."""
-    patch.setattr(Leadership, "serves", lambda self, _applied: self.waited)
-    patch.setattr(Leadership, "complete", lambda _self: 0)
+    patch.setattr(Leadership, "serves", lambda self, _applied: self.old_leases_expired)
+    patch.setattr(Leadership, "caught_up_voter", lambda _self: 0)
 
 
 MUTANTS: list[Mutant] = [

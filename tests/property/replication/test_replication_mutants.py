@@ -43,7 +43,9 @@ def believes_the_vote_that_asks_for_least(patch: pytest.MonkeyPatch, world: Worl
 def keeps_reading_after_an_order(patch: pytest.MonkeyPatch, world: World) -> None:
     """A leader reads on after it has ordered another to stand."""
     world.faults = ("hand over",)
-    patch.setattr(Leadership, "serves", lambda self, applied: self.waited and applied >= self.first_of_epoch)
+    patch.setattr(
+        Leadership, "serves", lambda self, applied: self.old_leases_expired and applied >= self.first_of_epoch
+    )
 
 
 def counts_the_lease_from_the_answer(patch: pytest.MonkeyPatch, world: World) -> None:
@@ -53,7 +55,7 @@ def counts_the_lease_from_the_answer(patch: pytest.MonkeyPatch, world: World) ->
 
     def answered(self: LeaderBeats, reply: BeatReply, now: float) -> tuple[int, ...]:
         refused = original(self, reply, now)
-        if self._answered == reply.sequence:
+        if self._answered_sequence == reply.sequence:
             self._answered_sent_at = now
         return refused
 
@@ -83,7 +85,7 @@ def votes_for_any_log(patch: pytest.MonkeyPatch, _: World) -> None:
     def up_to_date(_self: Elections, _request: VoteRequest) -> bool:
         return True
 
-    patch.setattr(Elections, "_up_to_date", up_to_date)
+    patch.setattr(Elections, "_is_up_to_date", up_to_date)
 
 
 def counts_its_own_unflushed_log(patch: pytest.MonkeyPatch, _: World) -> None:
@@ -111,7 +113,7 @@ def believes_a_commit_beyond_what_matches(patch: pytest.MonkeyPatch, _: World) -
     def hear(self: Replica, position: int) -> None:
         transitions.commit_to(self, min(position, self.last_position))
 
-    patch.setattr(transitions, "hear_commit", hear)
+    patch.setattr(transitions, "adopt_commit", hear)
 
 
 def ignores_drift(patch: pytest.MonkeyPatch, world: World) -> None:
@@ -127,9 +129,9 @@ def stands_without_its_state(patch: pytest.MonkeyPatch, world: World) -> None:
     world.trims, world.faults = True, ("machine",)
 
     def ask_around(self: Elections, now: float, duties: EffectsBuilder) -> None:
-        missing, self._state.missing = self._state.missing, SnapshotNeed(False, None)
+        missing, self._state.snapshot_need = self._state.snapshot_need, SnapshotNeed(False, None)
         original(self, now, duties)
-        self._state.missing = missing
+        self._state.snapshot_need = missing
 
     original: Any = Elections.start_pre_vote
     patch.setattr(Elections, "start_pre_vote", ask_around)

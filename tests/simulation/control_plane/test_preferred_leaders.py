@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from tests.simulation.harness.replicas import leader, replica
 from tests.simulation.harness.snapshot_cluster import run
-from trizone.storagenode.replicas.elections import SETTLED_SECONDS
+from trizone.storagenode.replicas.elections import LEAD_BEFORE_HAND_OVER_S
 
 
 async def crash(_, node):
@@ -32,13 +32,13 @@ def test_a_leader_keeps_serving_when_its_preferred_successor_falls_silent(seed, 
         preferred = world.node(leader(world))
         await preferred.crash()
         await world.write(10)
-        await asyncio.sleep(SETTLED_SECONDS + 1)
+        await asyncio.sleep(LEAD_BEFORE_HAND_OVER_S + 1)
         hosted = replica(world, leader(world))
         preferred.start()
         await world.settle()
         await asyncio.sleep(1)  # it answers beats, but the next regular scan is not due
         node = world.node(leader(world))
-        assert node.node.elections._successor(hosted, node.clock.boottime())
+        assert node.node.elections._preferred_successor(hosted, node.clock.boottime())
         assert hosted.serving
         await silence(world, preferred)
         assert not await world.cluster.until(lambda: not hosted.serving, 3)

@@ -60,7 +60,7 @@ def child_leads_again_after_a_restart():
     """So does a child's, with or without its state."""
     with (
         _recovered_replicas_lead(lambda hosted: hosted.replica.epoch),
-        patch("trizone.replication.elections.Elections.may_stand", lambda _: True),
+        patch("trizone.replication.elections.Elections.may_campaign", lambda _: True),
     ):
         yield
 

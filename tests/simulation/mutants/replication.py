@@ -157,7 +157,7 @@ def believe_a_commit_beyond_what_matches() -> Iterator[None]:
     def hear(self: Replica, position: int) -> None:
         transitions.commit_to(self, min(position, self.last_position))
 
-    with patched(transitions, "hear_commit", lambda _: hear):
+    with patched(transitions, "adopt_commit", lambda _: hear):
         yield
 
 
@@ -190,7 +190,7 @@ def vote_for_any_log() -> Iterator[None]:
     def up_to_date(_self: Elections, _request: VoteRequest) -> bool:
         return True
 
-    with patched(Elections, "_up_to_date", lambda _: up_to_date):
+    with patched(Elections, "_is_up_to_date", lambda _: up_to_date):
         yield
 
 
@@ -274,7 +274,7 @@ def count_the_lease_from_the_answer() -> Iterator[None]:
     def make(original: Any) -> Any:
         def answered(self: LeaderBeats, reply: BeatReply, now: float) -> tuple[int, ...]:
             refused: tuple[int, ...] = original(self, reply, now)
-            if self._answered == reply.sequence:
+            if self._answered_sequence == reply.sequence:
                 self._answered_sent_at = now
             return refused
 
@@ -289,7 +289,7 @@ def resume_reads_after_a_hand_over() -> Iterator[None]:
     """A leader that ordered another to stand goes on serving."""
 
     def serves(self: Leadership, applied: int) -> bool:
-        return self.waited and applied >= self.first_of_epoch
+        return self.old_leases_expired and applied >= self.first_of_epoch
 
     with patched(Leadership, "serves", lambda _: serves):
         yield

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from trizone.replication.changes import AddLearner, Change, Promote, RemoveLearner, changed, left
+from trizone.replication.changes import AddLearner, Change, Promote, RemoveLearner, apply_change, leave_joint
 from trizone.replication.history import History
 from trizone.replication.membership import UNKNOWN, Member, Membership
 from trizone.replication.messages import MEMBERSHIP, Entry
@@ -18,19 +18,19 @@ JOINT = Membership((1, 2, 4), 3, (*MEMBERS, FOUR), (1, 2, 3))
 
 def test_a_replica_takes_anothers_place() -> None:
     """Learner, joint, new set; each with a version of its own."""
-    filling = changed(THREE, AddLearner(FOUR))
+    filling = apply_change(THREE, AddLearner(FOUR))
     assert (filling.version, filling.voters, filling.learners) == (2, (1, 2, 3), (4,))
-    joint = changed(filling, Promote((1, 2, 4)))
+    joint = apply_change(filling, Promote((1, 2, 4)))
     assert joint == JOINT
     assert joint.joint
     assert joint.learners == ()
-    assert left(joint) == Membership((1, 2, 4), 4, (MEMBERS[0], MEMBERS[1], FOUR))
+    assert leave_joint(joint) == Membership((1, 2, 4), 4, (MEMBERS[0], MEMBERS[1], FOUR))
 
 
 def test_learners_stay_when_a_joint_membership_is_left() -> None:
     """Those who vote in neither set."""
     joint = Membership((1, 2), 5, (*MEMBERS, FOUR), (1, 2, 3))
-    assert left(joint).learners == (4,)
+    assert leave_joint(joint).learners == (4,)
 
 
 @pytest.mark.parametrize(
@@ -48,7 +48,7 @@ def test_learners_stay_when_a_joint_membership_is_left() -> None:
 def test_what_cannot_be_done_is_refused(membership: Membership, change: Change, said: str) -> None:
     """And nothing changes."""
     with pytest.raises(ValueError, match=said):
-        changed(membership, change)
+        apply_change(membership, change)
 
 
 @pytest.mark.parametrize("membership", [UNKNOWN, THREE, JOINT, Membership((7,), 2**40, (Member(7, 2**63, True),))])
@@ -78,7 +78,7 @@ def test_two_sets_need_a_majority_each() -> None:
 
 def test_a_log_remembers_what_was_in_force() -> None:
     """The last one counts, is void with its entry, and is what the log stands on once it is trimmed."""
-    second, third = changed(THREE, AddLearner(FOUR)), JOINT
+    second, third = apply_change(THREE, AddLearner(FOUR)), JOINT
     history = History([(0, THREE)])
     assert history.append([Entry(1, 4, second.encode(), MEMBERSHIP), Entry(1, 5, b"x")])
     assert not history.append([Entry(1, 6, b"y")])

@@ -51,26 +51,26 @@ def test_unreachable_nodes_do_not_hold_up_partitions_on_other_nodes():
 
 def test_a_candidacy_may_outlast_its_own_record():
     lateness = Lateness(TIMING)
-    lateness.asked(1, 7, 0.0)
-    lateness.asked(1, 7, 1000.0)
-    lateness.answered(1, 7, 1001.0)
+    lateness.votes_requested(1, 7, 0.0)
+    lateness.votes_requested(1, 7, 1000.0)
+    lateness.vote_received(1, 7, 1001.0)
     assert lateness.extension(1001.0) == 0
 
 
 def late_by_a_second():
     lateness = Lateness(TIMING)
-    lateness.asked(1, 7, 0.0)
+    lateness.votes_requested(1, 7, 0.0)
     assert lateness.extension(0.9) == 0, "silence extends nothing"
-    lateness.answered(1, 7, 1.0)
+    lateness.vote_received(1, 7, 1.0)
     assert lateness.extension(1.0) == 1.0
     return lateness
 
 
 def test_the_extension_ends_with_a_prompt_vote_however_slow_the_other_voter_is():
     lateness = late_by_a_second()
-    lateness.asked(2, 7, 1.0)
-    lateness.answered(2, 7, 1.01)
-    lateness.answered(2, 7, 2.0)
+    lateness.votes_requested(2, 7, 1.0)
+    lateness.vote_received(2, 7, 1.01)
+    lateness.vote_received(2, 7, 2.0)
     assert lateness.extension(2.0) == 0
 
 
@@ -80,8 +80,8 @@ def test_the_extension_ends_when_no_more_votes_are_late():
 
 def test_a_vote_from_before_a_long_outage_extends_nothing():
     lateness = Lateness(TIMING)
-    lateness.asked(1, 7, 0.0)
-    lateness.answered(1, 7, 60.0)
+    lateness.votes_requested(1, 7, 0.0)
+    lateness.vote_received(1, 7, 60.0)
     assert lateness.extension(60.0) == 0
 
 

@@ -143,18 +143,18 @@ def test_log_asserts_its_order(bad: list[Entry]) -> None:
 def test_progress_keeps_its_match_after_a_late_refusal() -> None:
     """A late refusal may ask for less than is known to match; it does not get it."""
     progress = Progress(next=11)
-    progress.sent(14)
-    assert progress.accepted(14)
-    progress.refused(3)
+    progress.record_sent(14)
+    assert progress.record_acceptance(14)
+    progress.record_rejection(3)
     assert (progress.match, progress.next, progress.state) == (14, 15, "probing")
-    assert not progress.accepted(12)
+    assert not progress.record_acceptance(12)
     assert (progress.match, progress.next, progress.state) == (14, 15, "replicating")
 
 
 def test_progress_lowers_its_match_when_the_peer_refuses_a_probe_there() -> None:
     progress = Progress(next=15, match=14)
-    progress.sent(20)
-    progress.refused(12)
+    progress.record_sent(20)
+    progress.record_rejection(12)
     assert (progress.match, progress.next, progress.state) == (12, 13, "probing")
 
 
@@ -162,20 +162,20 @@ def test_progress_installs_after_the_lowest_probe_is_refused() -> None:
     """A late refusal may have caused this, so an acceptance ends it."""
     progress = Progress(next=5)
     progress.become_probing(20, lowest=True)
-    progress.sent(19)
-    progress.refused(3)
-    assert (progress.state, progress.waits()) == ("installing", True)
-    progress.accepted(19)
-    assert (progress.state, progress.next, progress.waits()) == ("replicating", 20, False)
-    progress.refused(3)
+    progress.record_sent(19)
+    progress.record_rejection(3)
+    assert (progress.state, progress.is_paused()) == ("installing", True)
+    progress.record_acceptance(19)
+    assert (progress.state, progress.next, progress.is_paused()) == ("replicating", 20, False)
+    progress.record_rejection(3)
     assert progress.state == "probing"
 
 
 def test_progress_probes_one_at_a_time() -> None:
     """Until the peer answers, nothing more is sent; a broken lane lets it ask again."""
     progress = Progress(next=5)
-    assert not progress.waits()
-    progress.sent(9)
-    assert progress.waits()
+    assert not progress.is_paused()
+    progress.record_sent(9)
+    assert progress.is_paused()
     progress.become_probing(progress.match + 1)
-    assert (progress.next, progress.waits()) == (1, False)
+    assert (progress.next, progress.is_paused()) == (1, False)

@@ -1,4 +1,4 @@
-"""At most one deadline per partition, ordered by time."""
+"""A priority queue with at most one deadline per partition, so that one timer can serve all replicas of a node."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from math import inf
 
 
 class Deadlines:
-    """A heap with lazy deletion: no operation looks at all partitions."""
+    """A heap of deadlines with lazy deletion, so that no operation looks at all partitions."""
 
     def __init__(self) -> None:
-        self._at: dict[int, float] = {}
-        self._heap: list[tuple[float, int]] = []
+        self._at: dict[int, float] = {}  # the current deadline, by partition
+        self._heap: list[tuple[float, int]] = []  # (deadline, partition); stale where it differs from `_at`
 
     def set(self, partition: int, at: float | None) -> None:
         """Replace the partition's deadline; None removes it."""
@@ -22,7 +22,7 @@ class Deadlines:
             heappush(self._heap, (at, partition))
 
     def earliest(self) -> float:
-        """The next deadline, or infinity."""
+        """Return the earliest deadline, or infinity. Discards stale entries from the top of the heap."""
         heap = self._heap
         while heap and self._at.get(heap[0][1]) != heap[0][0]:
             heappop(heap)

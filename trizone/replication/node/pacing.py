@@ -14,6 +14,7 @@ from trizone.replication.timing import Timing
 ELECTIONS_AT_ONCE = 128
 """Enough to share frames and flushes, and few enough to finish well within an election timeout on a busy core."""
 GROUP_SHARE_MIN = 8
+"""The concurrent elections that each group of nodes may run, however many groups wait."""
 EXTENSION_TIMEOUTS_MAX = 4
 """Late votes extend a timeout by at most this many times `election_max`."""
 
@@ -26,9 +27,9 @@ class ElectionWindow:
     """
 
     def __init__(self) -> None:
-        self._waiting: dict[Hashable, OrderedDict[int, None]] = {}
+        self._waiting: dict[Hashable, OrderedDict[int, None]] = {}  # a queue of partitions, by group
         self._running: dict[Hashable, dict[int, float]] = {}  # start times, oldest first
-        self._groups: dict[int, Hashable] = {}
+        self._groups: dict[int, Hashable] = {}  # the group of each waiting or running partition
 
     def enqueue(self, partition: int, group: Hashable) -> None:
         """Queue the partition behind the others of its group, ending its previous election."""
@@ -37,7 +38,7 @@ class ElectionWindow:
         self._waiting.setdefault(group, OrderedDict())[partition] = None
 
     def remove(self, partition: int) -> bool:
-        """The partition's election is over, or no longer needed. Returns whether it was waiting or running."""
+        """Remove a partition whose election is over or no longer needed. Return whether it was waiting or running."""
         if partition not in self._groups:
             return False
         group = self._groups.pop(partition)
@@ -55,7 +56,7 @@ class ElectionWindow:
                 self.remove(partition)
 
     def admit(self, now: float) -> list[int]:
-        """The partitions that may start now. Each keeps its slot until `remove` or `expire`."""
+        """Return the partitions that may start an election now. Each keeps its slot until `remove` or `expire`."""
         admitted = []
         share = max(GROUP_SHARE_MIN, ELECTIONS_AT_ONCE // max(1, len(self._waiting)))
         for group, waiting in list(self._waiting.items()):
@@ -70,39 +71,48 @@ class ElectionWindow:
 
 
 class Lateness:
-    """How much to add to election timeouts: nothing, unless votes arrive late or this node itself has just stalled."""
+    """Estimates how much to add to election timeouts, so that an overloaded node does not depose healthy leaders.
+
+    The extension is zero unless votes arrive late or this node itself has just stalled.
+    """
 
     def __init__(self, timing: Timing) -> None:
         self._timing = timing
         self._extension_max = EXTENSION_TIMEOUTS_MAX * timing.election_max
-        self._asked: OrderedDict[tuple[int, int], float] = OrderedDict()
+        self._requested_at: OrderedDict[tuple[int, int], float] = OrderedDict()  # by (partition, epoch)
         self._vote_delay, self._vote_delay_until = 0.0, NEVER
         self._stalls: deque[tuple[float, float]] = deque()  # (end, duration)
 
-    def asked(self, partition: int, epoch: int, now: float) -> None:
-        """A replica here is a candidate in `epoch`. Pre-votes are not timed: their retries cannot be told apart."""
-        self._asked.setdefault((partition, epoch), now)
-        while self._asked and now - next(iter(self._asked.values())) > self._extension_max:
-            self._asked.popitem(last=False)
+    def votes_requested(self, partition: int, epoch: int, now: float) -> None:
+        """Start timing the election of a local candidate in `epoch`.
 
-    def answered(self, partition: int, epoch: int, now: float) -> None:
-        """A vote arrived. Only the first of an election counts, so one slow peer extends nothing."""
-        delay = now - self._asked.pop((partition, epoch), NEVER)
+        Pre-votes are not timed, because their retries cannot be told apart.
+        """
+        self._requested_at.setdefault((partition, epoch), now)
+        while self._requested_at and now - next(iter(self._requested_at.values())) > self._extension_max:
+            self._requested_at.popitem(last=False)
+
+    def vote_received(self, partition: int, epoch: int, now: float) -> None:
+        """Measure the delay of a vote reply. Only an election's first counts, so one slow peer extends nothing."""
+        delay = now - self._requested_at.pop((partition, epoch), NEVER)
         if delay <= self._extension_max:
             self._vote_delay = delay if delay > self._timing.election_min / 4 else 0.0
             self._vote_delay_until = now + 2 * (delay + self._timing.election_max)
 
     def timer_fired(self, late_by: float, now: float) -> None:
-        """A periodic timer ran this late. A node that stalled has neither sent beats nor read its peers' messages."""
+        """Record a stall if a periodic timer ran more than one beat interval late.
+
+        A node that stalled has neither sent beats nor read its peers' messages.
+        """
         if late_by > self._timing.beat:
             self._stalls.append((now, late_by))
 
     def stalled(self, now: float) -> float:
-        """Seconds of the stalls that ended within the last election timeout."""
+        """Return the total seconds of the stalls that ended within the last election timeout."""
         while self._stalls and now - self._stalls[0][0] > self._timing.election_min:
             self._stalls.popleft()
         return sum(duration for _, duration in self._stalls)
 
     def extension(self, now: float) -> float:
-        """Seconds to add to every election timeout; never negative."""
+        """Return the seconds to add to every election timeout, which are never negative."""
         return max(self.stalled(now), self._vote_delay if now < self._vote_delay_until else 0.0)

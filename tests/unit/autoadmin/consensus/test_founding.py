@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import permutations
 
 from trizone.autoadmin.consensus.founding import Join, MemberInfo, founding, join, next_change
-from trizone.replication.changes import AddLearner, Promote, RemoveLearner, changed, left
+from trizone.replication.changes import AddLearner, Promote, RemoveLearner, apply_change, leave_joint
 from trizone.replication.membership import UNKNOWN, Member, Membership
 
 GROUP, NEW = "g", "new"
@@ -49,7 +49,7 @@ def test_nobody_founds_a_group_while_a_member_holds_state() -> None:
 
 
 def test_once_the_members_have_changed_everyone_learns_them_from_the_log() -> None:
-    later = changed(FOUNDED, AddLearner(Member(4, 4)))
+    later = apply_change(FOUNDED, AddLearner(Member(4, 4)))
     assert join(3, [of_group(1, later), empty(2)], NEW) == Join(GROUP, UNKNOWN)
 
 
@@ -63,10 +63,10 @@ def _after(membership: Membership, *present: int) -> list[object]:
     steps: list[object] = []
     while (step := next_change(membership, present, membership.learners)) is not None:
         steps.append(step)
-        membership = changed(membership, step)
+        membership = apply_change(membership, step)
         if membership.joint:
             assert next_change(membership, present, ()) is None
-            membership = left(membership)
+            membership = leave_joint(membership)
     assert set(membership.voters) == set(present)
     assert not membership.learners
     return steps
@@ -85,12 +85,12 @@ def test_one_member_grows_to_three() -> None:
 
 
 def test_a_learner_that_is_lost_before_it_votes_goes() -> None:
-    membership = changed(FOUNDED, AddLearner(Member(4, 4)))
+    membership = apply_change(FOUNDED, AddLearner(Member(4, 4)))
     assert _after(membership, 1, 2, 5) == [RemoveLearner(4), AddLearner(Member(5, 5)), Promote((1, 2, 5))]
 
 
 def test_a_learner_that_is_far_behind_is_waited_for() -> None:
-    membership = changed(FOUNDED, AddLearner(Member(4, 4)))
+    membership = apply_change(FOUNDED, AddLearner(Member(4, 4)))
     assert next_change(membership, (1, 2, 4), ()) is None
     assert next_change(membership, (1, 2, 4), (4,)) == Promote((1, 2, 4))
 

@@ -15,7 +15,7 @@ from trizone.autoadmin.consensus.replicated_log import KEPT_ENTRIES, SAVE_ENTRIE
 from trizone.autoadmin.consensus.state import LmdbState, MemoryState
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.runtime.executor import ThreadExecutor
-from trizone.replication.changes import AddLearner, changed
+from trizone.replication.changes import AddLearner, apply_change
 from trizone.replication.effects import Covered, HardState
 from trizone.replication.membership import Member, Membership
 from trizone.replication.messages import MEMBERSHIP, NORMAL, Entry
@@ -162,7 +162,7 @@ def _replayed(stored: StoredState, made: list[CatalogChange]) -> object:
 
 async def test_trimming_keeps_who_votes(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("trizone.autoadmin.consensus.replicated_log.KEPT_ENTRIES", 1)
-    later = changed(VOTERS, AddLearner(Member(8, 8)))
+    later = apply_change(VOTERS, AddLearner(Member(8, 8)))
     running.log.append([Entry(1, 1, later.encode(), MEMBERSHIP), *entries(2, SAVE_ENTRIES + 5)])
     assert await running.log.flushed()
     assert running.log.membership() == later

@@ -14,7 +14,7 @@ from trizone.cluster.runtime.clock import SystemClock
 from trizone.replication.effects import HardState
 from trizone.replication.messages import Entry
 from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.replicas.flusher import FULL_PAUSE_SECONDS, Flusher
+from trizone.storagenode.replicas.flusher import DISK_FULL_RETRY_INTERVAL_S, Flusher
 
 T = TypeVar("T")
 SEGMENT = 1 << 20
@@ -211,10 +211,10 @@ def test_the_reserve_is_made_whole_as_soon_as_there_is_room_though_nothing_is_wr
         log, _ = NodeLog.open(disk, "log", machine_crashed=False, segment_bytes=SEGMENT)
         flusher = Flusher(log, AtOnce(), SimulatedClock())
         running = asyncio.ensure_future(flusher.run())
-        await asyncio.sleep(3 * FULL_PAUSE_SECONDS)
+        await asyncio.sleep(3 * DISK_FULL_RETRY_INTERVAL_S)
         assert flusher.short_of_space
         disk.capacity = None
-        await asyncio.sleep(3 * FULL_PAUSE_SECONDS)
+        await asyncio.sleep(3 * DISK_FULL_RETRY_INTERVAL_S)
         assert not flusher.short_of_space
         assert flusher.flushes == 0
         running.cancel()

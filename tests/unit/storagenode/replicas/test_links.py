@@ -19,7 +19,7 @@ from trizone.storagenode.replicas.links import (
     CONTROL_METHOD,
     PARTITIONS_PER_TURN,
     REPLY_TIMEOUT_S,
-    SILENT_SECONDS,
+    SILENCE_TIMEOUT_S,
     PeerLink,
 )
 
@@ -203,12 +203,12 @@ async def test_a_node_that_had_nothing_to_answer_for_long_was_not_silent() -> No
     """Who wins several elections at once beats with each of them. The votes for the next ones are on the same lane."""
     now = 0.0
     async with linked(Replica(), lambda: now) as (link, pipe):
-        now = 10 * SILENT_SECONDS
+        now = 10 * SILENCE_TIMEOUT_S
         for partition in range(3):
             link.beats.enrol(partition, epoch=2)
             link.beat()
         assert not pipe.closed.is_set()
-        now += SILENT_SECONDS
+        now += SILENCE_TIMEOUT_S
         link.beat()
         assert not pipe.closed.is_set()
         now += 0.01

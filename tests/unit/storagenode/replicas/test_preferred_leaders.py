@@ -14,10 +14,10 @@ from trizone.replication.membership import Member, Membership
 from trizone.replication.node.pacing import Lateness
 from trizone.replication.timing import Timing
 from trizone.storagenode.replicas.elections import (
-    CALM_BEATS,
-    HAND_OVER_ENTRIES,
-    HAND_OVER_PART,
-    SETTLED_SECONDS,
+    BEATS_PER_SCAN,
+    HAND_OVER_LAG_MAX,
+    LEAD_BEFORE_HAND_OVER_S,
+    REPLICAS_PER_HAND_OVER,
     ElectionTimers,
 )
 
@@ -94,7 +94,7 @@ class Host:
         if seconds:
             self.answer()
         self.handed.clear()
-        for _ in range(CALM_BEATS):
+        for _ in range(BEATS_PER_SCAN):
             self.elections._check_leaders()
             if self.handed:
                 break
@@ -104,7 +104,7 @@ class Host:
 def test_the_preferred_leader_gets_what_has_been_led_for_a_while() -> None:
     host = Host()
     assert host.look() == []
-    assert host.look(SETTLED_SECONDS - 0.1) == []
+    assert host.look(LEAD_BEFORE_HAND_OVER_S - 0.1) == []
     assert host.look(0.2) == [(1, 2)]
 
 
@@ -116,7 +116,7 @@ def test_a_partition_is_looked_at_with_every_beat_only_while_a_peer_is_in_doubt(
     assert host.looks == 2
     host.now += TIMING.election_min  # and nobody answers
     host.look()
-    assert host.looks == 2 + CALM_BEATS
+    assert host.looks == 2 + BEATS_PER_SCAN
 
 
 def test_one_unfollowed_partition_is_checked_without_the_others() -> None:
@@ -124,22 +124,22 @@ def test_one_unfollowed_partition_is_checked_without_the_others() -> None:
     beats = host.leads[12]
     beats.answered(BeatReply(beats.beat(host.now).sequence, (1).to_bytes(8, "little")), host.now)
     host.look()
-    assert host.looks == 10 + CALM_BEATS - 1
+    assert host.looks == 10 + BEATS_PER_SCAN - 1
 
 
 def test_one_partition_at_a_time() -> None:
     host = Host(3)
     host.look()
-    assert host.look(SETTLED_SECONDS) == [(1, 2)]
+    assert host.look(LEAD_BEFORE_HAND_OVER_S) == [(1, 2)]
     assert host.look() == [(2, 2)]
     assert host.look() == [(3, 2)]
     assert host.look() == []
 
 
 def test_of_very_many_a_few_at_a_time() -> None:
-    host = Host(4 * HAND_OVER_PART)
+    host = Host(4 * REPLICAS_PER_HAND_OVER)
     host.look()
-    assert host.look(SETTLED_SECONDS) == [(1, 2), (2, 2), (3, 2), (4, 2)]
+    assert host.look(LEAD_BEFORE_HAND_OVER_S) == [(1, 2), (2, 2), (3, 2), (4, 2)]
     assert host.look() == [(5, 2), (6, 2), (7, 2), (8, 2)]
     assert len(host.look()) == 4, "the pace does not fall as the leaders leave"
 
@@ -148,8 +148,8 @@ def test_a_leader_that_was_just_elected_waits() -> None:
     host = Host()
     host.look()
     host.replicas[0].replica.epoch = 5
-    assert host.look(SETTLED_SECONDS) == []
-    assert host.look(SETTLED_SECONDS) == [(1, 2)]
+    assert host.look(LEAD_BEFORE_HAND_OVER_S) == []
+    assert host.look(LEAD_BEFORE_HAND_OVER_S) == [(1, 2)]
 
 
 @pytest.mark.parametrize(
@@ -159,7 +159,7 @@ def test_a_leader_that_was_just_elected_waits() -> None:
         lambda host: setattr(host, "preferred", 1),
         lambda host: setattr(host, "preferred", 3),
         lambda host: setattr(host, "preferred", 9),
-        lambda host: setattr(host, "matched", 50 - HAND_OVER_ENTRIES - 1),
+        lambda host: setattr(host, "matched", 50 - HAND_OVER_LAG_MAX - 1),
         lambda host: setattr(host, "matched", None),
         lambda host: setattr(host.replicas[0].replica.sending, "installing_peers", (2,)),
         lambda host: host.leads.pop(12),
@@ -183,4 +183,4 @@ def test_nobody_gets_it_who_could_not_serve_at_once(spoil: Any) -> None:
     host = Host()
     host.look()
     spoil(host)
-    assert host.look(SETTLED_SECONDS) == []
+    assert host.look(LEAD_BEFORE_HAND_OVER_S) == []

@@ -56,10 +56,10 @@ class Node:
         )
         self._dispatcher.dispatch(storage_pb2.RequestBatch(requests=[request]), 100, self._router)
         after_first_part()
-        self.hosted.answers.leave_up_to(self.leader.position)
+        self.hosted.answers.release_up_to(self.leader.position)
         while self._waiting:
             self._waiting.pop(0).step()
-            self.hosted.answers.leave_up_to(self.leader.position)
+            self.hosted.answers.release_up_to(self.leader.position)
         self.replies.sort(key=lambda each: each[0])
         assert [id_ for id_, _ in self.replies] == list(range(7, 7 + (request.count or 1)))
         return [reply for _, reply in self.replies]
@@ -130,7 +130,7 @@ def test_the_later_parts_of_a_batch_do_not_wait_for_each_other_and_are_refused_o
     for number in 0, 2, 4:
         node.leader.put(items[number], operation_id=100 + number)
     answers, all_proposed = node.hosted.answers, node.leader.position + 3
-    answers.leave_up_to = lambda position: answers.refuse_all(REFUSED) if position == all_proposed else None
+    answers.release_up_to = lambda position: answers.refuse_all(REFUSED) if position == all_proposed else None
     assert [each.refusal for each in node.serve(puts(items, is_group=False))] == [REFUSED]
 
 
