@@ -1,4 +1,7 @@
-"""Copies stores into snapshots, and snapshots into stores.
+"""Copies a replica's store into a snapshot, and builds stores from snapshots.
+
+`keeper` calls it to take snapshots, and `installer` and `upkeep.repair` to restore them. An LMDB file never shrinks, so
+a mostly empty store is also compacted here: it is restored from its own new snapshot.
 
 Taking a snapshot has these steps: sync the store; write a compact point-in-time copy in synced, rate-limited chunks;
 verify the store; write the manifest; record the snapshot in the log; and only then delete the previous snapshot.
@@ -28,17 +31,23 @@ from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
 from trizone.storagenode.storage.stop_files import discard_unsynced
 from trizone.storagenode.storage.store import Restoration, Store, StoreBroken, StoreCopy, StoreError, StoreFull
 
-SYNC_SECONDS: Final = 3600.0
+SYNC_INTERVAL_S: Final = 3600.0
+"""How often each store is synced."""
 COMPACT_BYTES: Final = 16 << 20
-"""Less than this is not worth a new file."""
+"""A store is compacted only if that frees more than this."""
 CATCH_UP_ROUNDS: Final = 1000
 CATCH_UP_BYTES: Final = 1 << 20
+"""A compacted store catches up in at most `CATCH_UP_ROUNDS` reads of the log, each of this size."""
 
 _log = logging.getLogger(__name__)
 
 
 class SnapshotCopier:
-    """The `bulk` lock serializes store copies and replacements; `pace` limits their rate."""
+    """Takes and restores the snapshots of all replicas on a node.
+
+    The `bulk` lock serializes store copies and replacements, and `pace` limits their rate. Callers of `restore` and
+    `place` must hold the lock. `taken`, `last_taken_at` and `compacted` are statistics.
+    """
 
     def __init__(self, parts: NodeParts, pace: Pace) -> None:
         self._clock = parts.clock
@@ -55,37 +64,43 @@ class SnapshotCopier:
         self.taken = 0
         self.last_taken_at: float | None = None
         self.compacted = 0
-        self._logged_at: dict[int, int] = parts.replicas.notes()
+        # By partition: the log's count of appended bytes at the last snapshot, and the time of the last sync.
+        self._log_bytes_at_snapshot: dict[int, int] = parts.replicas.notes()
         self._synced_at: dict[int, float] = parts.replicas.notes()
 
     def logged_since(self, partition: int) -> int:
-        """Bytes that were written to the log for this partition since its last snapshot, or since the start."""
-        return self._log.appended_bytes(partition) - self._logged_at.get(partition, 0)
+        """Return the bytes that the partition has logged since its last snapshot, or since the node started."""
+        return self._log.appended_bytes(partition) - self._log_bytes_at_snapshot.get(partition, 0)
 
     async def take(self, hosted: HostedReplica) -> bool:
-        """Take a snapshot, and replace a file that is mostly empty. False if it failed. Raises StoreBroken."""
+        """Take a snapshot of the replica, and then compact its store if that is mostly empty.
+
+        Returns False after a lack of space or an error, and True otherwise, also if the replica has nothing to copy.
+        Raises StoreBroken if the store cannot be synced.
+        """
         async with self.bulk:
             partition = hosted.partition_id
             if not has_state(hosted):
                 return True
-            if not self._fits(hosted):
+            if not self._has_space(hosted):
                 return False
             await self._sync(hosted)
             try:
                 snapshot = await self._take(hosted)
-                if snapshot is not None and not hosted.locked and is_wasteful(hosted.store) and self._fits(hosted):
+                if snapshot is not None and not hosted.locked and is_wasteful(hosted.store) and self._has_space(hosted):
                     await self._compact(hosted, snapshot)
             except SnapshotCorrupt as error:
                 _log.error("a snapshot that was just taken: %s", error)
                 await self._executor.run(partial(self._folder.remove, error.snapshot))
             except (OSError, StoreError) as error:
-                if hosted.dropped:  # which closed its store
+                if hosted.dropped:  # dropping the replica closed its store, which explains the error
                     return True
                 _log.error("no snapshot of partition %d could be taken: %s", partition, error)
                 return False
             return True
 
-    def _fits(self, hosted: HostedReplica) -> bool:
+    def _has_space(self, hosted: HostedReplica) -> bool:
+        """Return whether the disk has room for a copy of the replica's store."""
         size = hosted.store.space().live
         fits = self.space.request(size)
         if not fits and not self.space.short:
@@ -93,23 +108,25 @@ class SnapshotCopier:
         return fits
 
     async def _take(self, hosted: HostedReplica) -> Snapshot | None:
+        """Write a snapshot, record it in the log and delete older ones. Return None if there is nothing to keep."""
         partition, replica = hosted.partition_id, hosted.replica.replica
-        logged = self._log.appended_bytes(partition)
+        log_bytes = self._log.appended_bytes(partition)
         if not has_state(hosted):
             return None
         copy = hosted.store.copy()
         rank = copy.applied.position, hosted.store.encrypted
         try:
-            same = [each for each in self._folder.all(partition, replica) if each.rank == rank]
+            # An existing snapshot of the same state is reused. An empty store needs none.
+            existing = [each for each in self._folder.all(partition, replica) if each.rank == rank]
             if copy.applied.position == 0:
                 return None
-            newest = same[0] if same else self._folder.add(replica, await self._write(hosted, copy))
+            newest = existing[0] if existing else self._folder.add(replica, await self._write_snapshot(hosted, copy))
         finally:
             copy.close()
         if hosted.dropped:
             await self._executor.run(partial(self._folder.remove_all, partition, replica))
             return None
-        self._logged_at[partition] = logged
+        self._log_bytes_at_snapshot[partition] = log_bytes
         if newest.position > self._log.snapshot_position(partition):
             self._log.append_snapshot(partition, newest.manifest.epoch, newest.position)
             await self._flusher.flushed()
@@ -119,12 +136,16 @@ class SnapshotCopier:
         return newest
 
     async def give_up(self, snapshot: Snapshot, still_damaged: Callable[[], bool] = lambda: True) -> None:
-        """Delete a snapshot because it or its replica is damaged. A repair may finish while this waits for `bulk`."""
+        """Delete a snapshot because it or its replica is damaged.
+
+        A repair may finish while this waits for `bulk`, so `still_damaged` is checked just before the deletion.
+        """
         async with self.bulk:
             if still_damaged() and snapshot in self._folder.all(snapshot.partition, snapshot.replica):
                 await self._executor.run(partial(self._folder.remove, snapshot))
 
-    async def _write(self, hosted: HostedReplica, copy: StoreCopy) -> Manifest:
+    async def _write_snapshot(self, hosted: HostedReplica, copy: StoreCopy) -> Manifest:
+        """Write `copy` to the snapshot folder and return its manifest. After an error, remove the partial files."""
         applied, encrypted = copy.applied, hosted.store.encrypted
         membership = hosted.replica.membership_at(applied.position)
         partition, replica = hosted.partition_id, hosted.replica.replica
@@ -145,7 +166,10 @@ class SnapshotCopier:
             writer.close()
 
     async def _verify_source(self, hosted: HostedReplica) -> None:
-        """A copy of a damaged store must not replace the last snapshot. Raises StoreError."""
+        """Verify the store that was just copied, since a copy of a damaged one must not replace the last snapshot.
+
+        Raises StoreError. Newly found damage is also reported for repair.
+        """
         try:
             if not (hosted.locked or hosted.dropped or hosted.health.is_damaged):
                 with contextlib.suppress(StoreLocked):
@@ -156,17 +180,18 @@ class SnapshotCopier:
         if not hosted.health.may_take_snapshots:
             raise RowsDamaged(hosted.health.reason)
 
-    async def sync_one(self, replicas: Iterable[HostedReplica]) -> None:
-        """Once an hour each store is synced, so that a file system that fails is noticed before it is needed."""
+    async def sync_one_overdue(self, replicas: Iterable[HostedReplica]) -> None:
+        """Sync one store that has not been synced for an hour, so that a failing file system is noticed early."""
         now = self._clock.boottime()
         for hosted in (each for each in replicas if not each.replica.lacks_state):  # its store may be swapped
-            if now - self._synced_at.setdefault(hosted.partition_id, now) > SYNC_SECONDS:
+            if now - self._synced_at.setdefault(hosted.partition_id, now) > SYNC_INTERVAL_S:
                 async with self.bulk:
                     if not hosted.dropped:
                         await self._sync(hosted)
                 return
 
     async def _sync(self, hosted: HostedReplica) -> None:
+        """Sync the store. If that fails, discard it and raise, so that the next start rebuilds it."""
         self._synced_at[hosted.partition_id] = self._clock.boottime()
         try:
             await self._executor.run(hosted.store.sync)
@@ -179,6 +204,9 @@ class SnapshotCopier:
 
     async def restore(self, hosted: HostedReplica, snapshot: Snapshot) -> tuple[Restoration, Store]:
         """Build a store from a snapshot at the node's rate limit, and verify its rows if the keys are at hand.
+
+        Returns the new store with its `Restoration`, which the caller must place or discard. The replica's current
+        store is not changed.
 
         Raises OSError, StoreError, SnapshotCorrupt if the file is damaged, and RowsDamaged if the rows were already
         damaged when they were copied.
@@ -205,9 +233,10 @@ class SnapshotCopier:
             raise
 
     def place(self, hosted: HostedReplica, restoration: Restoration) -> None:
-        """Install a store for a replica that has given up its state. Raises StoreBroken, which must stop the node.
+        """Install a restored store for a replica that has given up its state.
 
-        Nothing would try again, whereas the next start recovers as after a crash.
+        Raises StoreBroken, which must stop the node: nothing would try again, whereas the next start recovers as after
+        a crash.
         """
         try:
             self.space.write_metadata(partial(restoration.place, hosted.store))
@@ -217,8 +246,8 @@ class SnapshotCopier:
             raise StoreBroken(f"the store of partition {hosted.partition_id} could not be replaced: {error}") from error
 
     async def _compact(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
-        """Put the compact copy in the place of the store's file, once it has caught up."""
-        if hosted.unverified_copies:
+        """Replace the store's file by one restored from `snapshot`, if that can catch up with the replica."""
+        if hosted.unverified_copies:  # a feed has read from this file, and has yet to verify it
             return
         restoration, store = await self.restore(hosted, snapshot)
         if await self._catch_up(hosted, store) and not hosted.unverified_copies:
@@ -235,41 +264,42 @@ class SnapshotCopier:
             await self._executor.run(restoration.discard)
 
     async def _catch_up(self, hosted: HostedReplica, store: Store) -> bool:
-        """Apply to `store` the entries that the replica has applied since. Returns whether both are now equal."""
+        """Replay the log into `store` up to the replica's applied position. Return whether it got there."""
         if hosted.locked or has_deferred(store):
             return False
-        shadow = PartitionMachine(store)
+        machine = PartitionMachine(store)
         for _ in range(CATCH_UP_ROUNDS):
             if hosted.dropped or hosted.locked:
                 return False
             applied = hosted.partition.applied.position
-            if shadow.applied.position == applied:
+            if machine.applied.position == applied:
                 return True
             try:
-                entries = await self._reader.read(hosted.partition_id, shadow.applied.position + 1, CATCH_UP_BYTES)
-            except LogTrimmed:  # or it has just been dropped
+                entries = await self._reader.read(hosted.partition_id, machine.applied.position + 1, CATCH_UP_BYTES)
+            except LogTrimmed:  # the entries are trimmed, or the replica has just been dropped
                 return False
             except LogCorrupt as error:
                 self._damaged_segments.add(error)
                 return False
-            if due := [entry for entry in entries if entry.position <= applied]:
+            if missing := [entry for entry in entries if entry.position <= applied]:
                 try:
-                    shadow.apply(due)
+                    machine.apply(missing)
                 except (StoreFull, StoreLocked, *DAMAGE):
                     return False
         return False
 
 
 def has_state(hosted: HostedReplica) -> bool:
-    """Whether the replica has a state that is not about to be replaced by a fetched or repaired one."""
+    """Return whether the replica has a state to take a snapshot of: one that no fetch or repair is about to replace."""
     replica = hosted.replica
-    fetches = hosted.fetching or replica.wanted_snapshot is not None
+    is_fetching = hosted.fetching or replica.wanted_snapshot is not None
     return (
-        not (hosted.dropped or replica.log_only or replica.lacks_state or fetches) and hosted.health.may_take_snapshots
+        not (hosted.dropped or replica.log_only or replica.lacks_state or is_fetching) and hosted.health.may_take_snapshots
     )
 
 
 def _copy_chunk(copy: StoreCopy, writer: SnapshotWriter) -> int:
+    """Copy the next chunk into the snapshot, and return its size: 0 at the end. Blocks."""
     chunk = copy.read(CHUNK_BYTES)
     if chunk:
         writer.write(chunk)
@@ -277,6 +307,6 @@ def _copy_chunk(copy: StoreCopy, writer: SnapshotWriter) -> int:
 
 
 def is_wasteful(store: Store) -> bool:
-    """Whether a store's file is over twice what it holds."""
+    """Return whether the store is worth compacting: over half of its file, and over `COMPACT_BYTES`, is unused."""
     space = store.space()
     return space.file > 2 * space.live and space.file - space.live > COMPACT_BYTES

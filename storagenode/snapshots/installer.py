@@ -1,4 +1,7 @@
-"""Fetches and installs a snapshot for a replica that cannot catch up from its leader's log.
+"""Fetches a snapshot from another node, and installs it as a replica's state.
+
+`install` serves a follower that cannot catch up from its leader's log, and fetches from the leader. `mend` serves
+`upkeep.repair` and `upkeep.locking`, which choose the source themselves. The sending side is `source`.
 
 The download first becomes a local snapshot. Then the log records it, and only then is the store replaced. This order
 makes a crash at any point recoverable.
@@ -28,16 +31,17 @@ from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manif
 from trizone.storagenode.storage.store import Restoration, StoreError
 
 CALL_TIMEOUT_S: Final = 5.0
-AGAIN_SECONDS: Final = 0.5
+POLL_INTERVAL_S: Final = 0.5
 """Retry interval while the source is unreachable or has no snapshot yet."""
-KEEP_ALIVE_SECONDS: Final = 4.0
+KEEP_ALIVE_INTERVAL_S: Final = 4.0
 """While this node's own rate limit pauses a fetch, it calls this often so that the source keeps the snapshot open."""
 FETCHES_MAX: Final = 4
-SILENT_TRIES_MAX: Final = 40
+"""How many fetches a node runs at once. Each holds one slot."""
+EMPTY_CALLS_MAX: Final = 40
 """Consecutive calls without a chunk after which a fetch abandons its repair source, or may yield its slot."""
-RETRY_SECONDS: Final = 5.0
+RETRY_INTERVAL_S: Final = 5.0
 """Retry interval after a local failure, such as a full disk."""
-RETRY_SECONDS_MAX: Final = 60.0
+RETRY_INTERVAL_MAX_S: Final = 60.0
 """Each attempt may cost a download, so the interval doubles up to this. A full disk refuses before the download."""
 
 _Reply = replication_pb2.SnapshotReply
@@ -49,16 +53,16 @@ class _Incoming:
 
     def __init__(self, manifest: Manifest, encoded: bytes, writer: SnapshotWriter) -> None:
         self.manifest = manifest
-        self.encoded = encoded
+        self.encoded = encoded  # the manifest as received; each request names the snapshot by it
         self.writer = writer
 
     @property
-    def whole(self) -> bool:
+    def is_complete(self) -> bool:
         return self.writer.chunks == self.manifest.chunks
 
 
 class Installer:
-    """One fetch per partition, a few at a time per node."""
+    """Runs a node's snapshot fetches: one per partition, and at most `FETCHES_MAX` at a time."""
 
     def __init__(self, parts: NodeParts, copier: SnapshotCopier) -> None:
         self._transport = parts.transport
@@ -68,14 +72,14 @@ class Installer:
         self._cluster_id = parts.settings.cluster_id
         self._node = parts.identity.node
         self._folder = parts.folder
-        self._plain = parts.plain
-        self._guard = parts.guard
+        self._plain_data = parts.plain
+        self._downgrade_guard = parts.guard
         self._copier = copier
         self._executor = parts.executor
         self._slots = asyncio.Semaphore(FETCHES_MAX)
-        self._busy: set[int] = set()
-        self._queued: set[int] = set()  # partitions whose repair has the next turn
-        self._sources: dict[int, int] = {}  # partition → the repair source to use instead of the leader
+        self._busy: set[int] = set()  # partitions that are fetching, waiting for a slot or backing off
+        self._mend_waiting: set[int] = set()  # partitions whose `mend` waits for a running fetch to end
+        self._mend_sources: dict[int, int] = {}  # partition → the replica to fetch from instead of the leader
         self._refused: set[int] = set()  # partitions whose source has no intact snapshot
         self._backoffs: WeakKeyDictionary[HostedReplica, Backoff] = WeakKeyDictionary()
         self._reserved: dict[HostedReplica, int] = {}  # the bytes that each running download needs
@@ -85,7 +89,7 @@ class Installer:
 
     def install(self, hosted: HostedReplica) -> None:
         """Start fetching a snapshot for this replica, unless a fetch is running or a repair waits."""
-        if hosted.partition_id not in self._busy and hosted.partition_id not in self._queued:
+        if hosted.partition_id not in self._busy and hosted.partition_id not in self._mend_waiting:
             self._busy.add(hosted.partition_id)
             if not self._copier.space.short:
                 _log.warning("partition %d needs a snapshot from its leader", hosted.partition_id)
@@ -98,52 +102,56 @@ class Installer:
         `hosted.health` shows whether the repair is complete.
         """
         partition = hosted.partition_id
-        self._queued.add(partition)
+        self._mend_waiting.add(partition)
         while partition in self._busy:  # noqa: ASYNC110  too rare for an event
-            await asyncio.sleep(AGAIN_SECONDS)
-        self._queued.discard(partition)
+            await asyncio.sleep(POLL_INTERVAL_S)
+        self._mend_waiting.discard(partition)
         self._busy.add(partition)
-        self._sources[partition] = source
+        self._mend_sources[partition] = source
         self._refused.discard(partition)
         try:
-            await self._work(hosted)
+            await self._attempt_and_back_off(hosted)
         finally:
-            del self._sources[partition]
+            del self._mend_sources[partition]
         return partition not in self._refused
 
     def lacks_space(self, hosted: HostedReplica) -> bool:
-        """Whether the replica's last fetch failed for lack of space."""
+        """Return whether the replica's last fetch failed for lack of space."""
         return hosted in self._without_space
 
     async def _install_and_retry(self, hosted: HostedReplica) -> None:
-        """If the replica's log is complete and the partition is idle, no append starts another attempt."""
-        await self._work(hosted)
+        """Make one attempt, and start another if the replica still wants a snapshot.
+
+        Nothing else would: if the replica's log is complete and the partition is idle, no append arrives to start one.
+        """
+        await self._attempt_and_back_off(hosted)
         if self._source_of(hosted) is not None:
-            await asyncio.sleep(AGAIN_SECONDS)
+            await asyncio.sleep(POLL_INTERVAL_S)
             if self._source_of(hosted) is not None:
                 hosted.events.install(hosted)
 
-    async def _work(self, hosted: HostedReplica) -> None:
+    async def _attempt_and_back_off(self, hosted: HostedReplica) -> None:
+        """Make one attempt in a slot, and pause if it asks for that. The partition is busy until the pause ends."""
         try:
             async with self._slots:
-                backs_off = await self._attempt(hosted)
-            if backs_off and hosted.partition_id in self._sources:  # callers of `mend` have their own backoff
-                await self._pause(hosted, RETRY_SECONDS)
-            elif backs_off:
-                backoff = self._backoffs.setdefault(hosted, Backoff(RETRY_SECONDS, RETRY_SECONDS_MAX))
+                must_back_off = await self._attempt(hosted)
+            if must_back_off and hosted.partition_id in self._mend_sources:  # callers of `mend` have their own backoff
+                await self._pause(hosted, RETRY_INTERVAL_S)
+            elif must_back_off:
+                backoff = self._backoffs.setdefault(hosted, Backoff(RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S))
                 await self._pause(hosted, backoff.next())
         finally:
             self._busy.discard(hosted.partition_id)
 
     async def _attempt(self, hosted: HostedReplica) -> bool:
-        """Try once. Returns whether this partition must back off."""
+        """Fetch and install once, and handle the errors. Return whether this partition must back off."""
         partition, space = hosted.partition_id, self._copier.space
         self._without_space.discard(hosted)
         try:
-            await self._bring_back(hosted)
+            await self._fetch_and_install(hosted)
         except (SnapshotCorrupt, RowsDamaged) as error:
             _log.error("the snapshot of partition %d is of no use: %s", partition, error)
-            if partition not in self._sources:
+            if partition not in self._mend_sources:
                 return True
             if isinstance(error, RowsDamaged):  # the repair goes on to its next source
                 self._refused.add(partition)
@@ -154,10 +162,10 @@ class Installer:
                 _log.error("the snapshot of partition %d could not be kept: %s", partition, error)
                 return True
             # Other partitions lack space too. Keeping the slot limits the attempts of the whole node.
-            await self._pause(hosted, RETRY_SECONDS)
+            await self._pause(hosted, RETRY_INTERVAL_S)
         return False
 
-    async def _bring_back(self, hosted: HostedReplica) -> None:
+    async def _fetch_and_install(self, hosted: HostedReplica) -> None:
         hosted.fetching = True
         try:
             snapshot = await self._fetch(hosted)
@@ -169,37 +177,40 @@ class Installer:
             self._reserved.pop(hosted, None)
 
     async def _pause(self, hosted: HostedReplica, seconds: float) -> None:
-        """Wait that long, or until a repair wants its turn or a full disk has space again."""
+        """Wait for `seconds`, or until the replica is dropped, a `mend` waits, or a full disk has space again."""
         space, was_short = self._copier.space, False
-        for _ in range(round(seconds / AGAIN_SECONDS)):
+        for _ in range(round(seconds / POLL_INTERVAL_S)):
             was_short |= space.short
-            await asyncio.sleep(AGAIN_SECONDS)
-            if hosted.dropped or hosted.partition_id in self._queued or (was_short and not space.short):
+            await asyncio.sleep(POLL_INTERVAL_S)
+            if hosted.dropped or hosted.partition_id in self._mend_waiting or (was_short and not space.short):
                 return
 
     # --- fetching ---
 
     async def _fetch(self, hosted: HostedReplica) -> Snapshot | None:
-        """Fetch a usable snapshot and make it durable. Returns None if none is needed or there is no leader."""
+        """Download a usable snapshot chunk by chunk, and make it durable.
+
+        Returns None if none is wanted any more, the source is unknown, or the fetch was given up.
+        """
         incoming: _Incoming | None = None
-        silent = 0
+        empty_calls = 0
         try:
             while self._source_of(hosted) is not None:
-                reply = await self._call(hosted, incoming, 0 if incoming is None else incoming.writer.chunks)
+                reply = await self._request_chunk(hosted, incoming, 0 if incoming is None else incoming.writer.chunks)
                 if reply is None or reply.state != _Reply.CHUNK:
-                    silent = 0 if reply is not None and reply.state == _Reply.PACED else silent + 1
-                    if self._gives_up(hosted, reply, silent):
+                    empty_calls = 0 if reply is not None and reply.state == _Reply.PACED else empty_calls + 1
+                    if self._should_give_up(hosted, reply, empty_calls):
                         break
-                    await asyncio.sleep(AGAIN_SECONDS)
+                    await asyncio.sleep(POLL_INTERVAL_S)
                     continue
-                silent = 0
-                if reply.manifest:
+                empty_calls = 0
+                if reply.manifest:  # the first chunk, or the source has switched to another snapshot
                     incoming = await self._begin(hosted, reply.manifest, incoming)
                 if incoming is not None:
-                    await self._take(hosted, incoming, reply)
-                    if incoming.whole:
-                        made = await self._executor.run(partial(incoming.writer.finish, incoming.manifest))
-                        return self._folder.add(hosted.replica.replica, made)
+                    await self._store_chunk(hosted, incoming, reply)
+                    if incoming.is_complete:
+                        manifest = await self._executor.run(partial(incoming.writer.finish, incoming.manifest))
+                        return self._folder.add(hosted.replica.replica, manifest)
             if incoming is not None:
                 await self._executor.run(incoming.writer.abort)
         except OSError:
@@ -211,27 +222,33 @@ class Installer:
                 incoming.writer.close()
         return None
 
-    def _gives_up(self, hosted: HostedReplica, reply: _Reply | None, silent: int) -> bool:
-        """Whether to end a fetch that gets no chunk. One from the leader ends only if it may hold up another."""
-        if hosted.partition_id not in self._sources:
+    def _should_give_up(self, hosted: HostedReplica, reply: _Reply | None, empty_calls: int) -> bool:
+        """Return whether to end a fetch after `empty_calls` consecutive calls without a chunk.
+
+        A fetch from the leader ends only if it may hold up another. That of a `mend` ends when its source has no
+        snapshot, which is recorded in `_refused`, or after too many calls.
+        """
+        if hosted.partition_id not in self._mend_sources:
+            is_mend_waiting = hosted.partition_id in self._mend_waiting
             if reply is None or reply.state == _Reply.PACED:  # the download can resume, unless a repair waits
-                return hosted.partition_id in self._queued and silent > SILENT_TRIES_MAX
-            return hosted.partition_id in self._queued or (silent > SILENT_TRIES_MAX and self._slots.locked())
+                return is_mend_waiting and empty_calls > EMPTY_CALLS_MAX
+            return is_mend_waiting or (empty_calls > EMPTY_CALLS_MAX and self._slots.locked())
         if reply is not None and reply.state == _Reply.NONE:
             self._refused.add(hosted.partition_id)
             return True
-        return silent > SILENT_TRIES_MAX
+        return empty_calls > EMPTY_CALLS_MAX
 
     def _source_of(self, hosted: HostedReplica) -> tuple[int, str] | None:
-        """The node and address of the leader or the repair source, if a snapshot from it is still wanted."""
+        """Return the node and address of the leader or the repair source, if a snapshot from it is still wanted."""
         replica = hosted.replica
-        node = hosted.nodes.get(self._sources.get(hosted.partition_id, replica.leader), 0)
+        node = hosted.nodes.get(self._mend_sources.get(hosted.partition_id, replica.leader), 0)
         address = self._peers.address_of(node)
         if hosted.dropped or replica.wanted_snapshot is None or address is None:
             return None
         return node, address
 
-    async def _call(self, hosted: HostedReplica, incoming: _Incoming | None, chunk: int) -> _Reply | None:
+    async def _request_chunk(self, hosted: HostedReplica, incoming: _Incoming | None, chunk: int) -> _Reply | None:
+        """Ask the source for the chunk with this number. Return None if the call fails."""
         source = self._source_of(hosted)
         assert source is not None
         request = replication_pb2.SnapshotRequest(
@@ -250,19 +267,22 @@ class Installer:
             return None
         return _Reply.FromString(answer)
 
-    async def _begin(self, hosted: HostedReplica, encoded: bytes, before: _Incoming | None) -> _Incoming | None:
-        """Restart the download, because the source offers a different snapshot."""
-        if before is not None:
-            await self._executor.run(before.writer.abort)
+    async def _begin(self, hosted: HostedReplica, encoded: bytes, previous: _Incoming | None) -> _Incoming | None:
+        """Start downloading the snapshot whose manifest is `encoded`, and abort the `previous` download.
+
+        Returns None if the offered snapshot is of no use. Raises OSError if it does not fit.
+        """
+        if previous is not None:
+            await self._executor.run(previous.writer.abort)
         manifest, wanted = decode_manifest(encoded), hosted.replica.wanted_snapshot
         if manifest is None or wanted is None or manifest.position < wanted:
             return None
         if manifest.partition != hosted.partition_id or not await self._make_room(hosted, manifest):
             return None
-        if manifest.encrypted:
-            self._guard.set()
+        if manifest.encrypted:  # record what kind of data the disk holds before any of it is written
+            self._downgrade_guard.set()
         else:
-            self._plain.found()
+            self._plain_data.found()
         writer = await self._executor.run(
             partial(
                 self._folder.begin, manifest.partition, hosted.replica.replica, manifest.position, manifest.encrypted
@@ -271,7 +291,7 @@ class Installer:
         return _Incoming(manifest, encoded, writer)
 
     async def _make_room(self, hosted: HostedReplica, manifest: Manifest) -> bool:
-        """Reserve space for a download, and delete useless snapshots in its way. False if it is not wanted any more.
+        """Reserve space for a download, and delete useless snapshots in its way. Return whether it is still wanted.
 
         A snapshot that may be intact stays until its replacement is verified. Raises OSError if space lacks.
         """
@@ -281,46 +301,54 @@ class Installer:
         own = self._folder.all(hosted.partition_id, hosted.replica.replica) if hosted.health.snapshot_is_useless else []
         space, needed = self._copier.space, 2 * manifest.size  # the snapshot, and the store that is made from it
         total = needed + sum(self._reserved.values())
-        doomed = [old for old in own if old.position >= manifest.position] if space.request(total) else own
-        if fits := space.request(total, freed=sum(old.manifest.size for old in doomed)):
+        # Useless snapshots that are not older than the download always go, and the others only to free space.
+        obsolete = [old for old in own if old.position >= manifest.position] if space.request(total) else own
+        if fits := space.request(total, freed=sum(old.manifest.size for old in obsolete)):
             self._reserved[hosted] = needed
-        for old in doomed:
+        for old in obsolete:
             await self._copier.give_up(old, still_damaged=lambda: hosted.health.is_damaged)
-        if doomed and not hosted.health.is_damaged:
+        if obsolete and not hosted.health.is_damaged:
             return False
         if not fits:
             raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
         return True
 
     def _least_position(self, hosted: HostedReplica) -> int:
-        """What a download must cover. It must be newer than a snapshot that stays, or it would get the same files."""
+        """Return the lowest position that a download must cover.
+
+        If a damaged replica keeps its own snapshot, the download must be newer, or it would get the same files.
+        """
         own, health = self._folder.newest(hosted.partition_id, hosted.replica.replica), hosted.health
         kept = -1 if own is None or not health.is_damaged or health.snapshot_is_useless else own.position
         return max(hosted.replica.wanted_snapshot or 0, kept + 1)
 
-    async def _take(self, hosted: HostedReplica, incoming: _Incoming, reply: _Reply) -> None:
+    async def _store_chunk(self, hosted: HostedReplica, incoming: _Incoming, reply: _Reply) -> None:
         """Store the chunk if it is the expected one and intact. Otherwise it is requested again."""
         number = incoming.writer.chunks
         if reply.chunk != number or not incoming.manifest.is_chunk(number, reply.data):
-            await asyncio.sleep(AGAIN_SECONDS)
+            await asyncio.sleep(POLL_INTERVAL_S)
             return
         await self._executor.run(partial(incoming.writer.write, reply.data))
         self.fetched_bytes += len(reply.data)
         delay = self._copier.pace.charge(len(reply.data))
-        while delay > KEEP_ALIVE_SECONDS:
-            await asyncio.sleep(KEEP_ALIVE_SECONDS)
-            delay -= KEEP_ALIVE_SECONDS
+        while delay > KEEP_ALIVE_INTERVAL_S:
+            await asyncio.sleep(KEEP_ALIVE_INTERVAL_S)
+            delay -= KEEP_ALIVE_INTERVAL_S
             if self._source_of(hosted) is None:
                 return
-            await self._call(hosted, incoming, incoming.manifest.chunks)  # past the end, so no data comes
+            await self._request_chunk(hosted, incoming, incoming.manifest.chunks)  # past the end, so no data comes
         await asyncio.sleep(delay)
 
     # --- installing ---
 
     async def _put_in_place(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
+        """Make a downloaded snapshot the replica's state: build its store, record it in the log, and swap it in.
+
+        The snapshot is deleted if its store cannot be built, or is no longer wanted once it is.
+        """
         async with self._copier.bulk:
             try:
-                restoration = await self._restored(hosted, snapshot)
+                restoration = await self._build_store(hosted, snapshot)
             except (SnapshotCorrupt, RowsDamaged):
                 await self._executor.run(partial(self._folder.remove, snapshot))
                 raise
@@ -350,20 +378,20 @@ class Installer:
             await self._executor.run(partial(self._folder.remove_older, snapshot))
         _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, snapshot.position)
 
-    async def _restored(self, hosted: HostedReplica, snapshot: Snapshot) -> Restoration | None:
+    async def _build_store(self, hosted: HostedReplica, snapshot: Snapshot) -> Restoration | None:
         """Build and verify a store from the snapshot. Returns None if the replica no longer wants it.
 
         The replica does not see the store yet, so damaged data never becomes its state.
         """
-        if not _is_of_use(hosted, snapshot):
+        if not _is_wanted(hosted, snapshot):
             return None
         restoration, _ = await self._copier.restore(hosted, snapshot)
-        if _is_of_use(hosted, snapshot):
+        if _is_wanted(hosted, snapshot):
             return restoration
         await self._executor.run(restoration.discard)
         return None
 
 
-def _is_of_use(hosted: HostedReplica, snapshot: Snapshot) -> bool:
+def _is_wanted(hosted: HostedReplica, snapshot: Snapshot) -> bool:
     wanted = hosted.replica.wanted_snapshot
     return not hosted.dropped and wanted is not None and snapshot.position >= wanted

@@ -1,4 +1,8 @@
-"""Trims the node's log by the rules in `trimming`."""
+"""Trims the node's log: deletes the oldest segments once nothing needs them, by the rules in `trimming`.
+
+`keeper` calls it periodically and after each snapshot. `source` pins the entries that follow a snapshot while a
+follower fetches it. The flusher does the deletion, between two flushes.
+"""
 
 from __future__ import annotations
 
@@ -8,8 +12,8 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, KEEP_FOR_LIVE, SegmentAges, first_needed
 
-LIVE_SECONDS: Final = 5.0
-"""A node that answered a beat within this time is live."""
+LIVE_TIMEOUT_S: Final = 5.0
+"""A node that answered a beat (the heartbeat between two nodes) within this time is live."""
 
 
 class LogTrimmer:
@@ -25,7 +29,8 @@ class LogTrimmer:
         self._peers = parts.peers
         self._damaged_segments = parts.damaged_segments
         self._ages = SegmentAges()
-        self._logged_held: dict[int, int] = parts.replicas.notes()
+        self._released_to: dict[int, int] = parts.replicas.notes()
+        """Partition → the last position that its log replica has released, even if that record is not flushed yet."""
         self.sending: dict[int, int] = {}
         """Partition → position of its snapshot that a follower is fetching."""
 
@@ -34,44 +39,45 @@ class LogTrimmer:
         self.sending[partition] = position
 
     def unpin(self, partition: int) -> None:
-        """The transfer has ended."""
+        """Stop keeping entries for the partition's snapshot transfer, which has ended."""
         self.sending.pop(partition, None)
 
     def refresh(self) -> None:
         """Record which segments are full and what log replicas no longer need, then trim."""
-        self._ages.look(self._log.oldest_segment, self._log.current_segment, self._clock.boottime())
-        self._let_log_replicas_go()
+        self._ages.observe(self._log.oldest_segment, self._log.current_segment, self._clock.boottime())
+        self._release_log_replica_entries()
         self.trim()
 
     def hurries(self) -> bool:
-        """Whether the log is so large that trimming takes priority."""
+        """Return whether the log is so large that snapshots and trimming take priority."""
         return self.fullness() > KEEP_FOR_LIVE
 
     def fullness(self) -> float:
-        """The log's share of its bound. On a disk that is short of space the log is trimmed as if it were large."""
+        """Return the log's size as a share of its bound; at least `KEEP_FOR_LIVE` if the disk is short of space."""
         share = self._log.size / self._settings.log_bytes_max
         return max(share, KEEP_FOR_LIVE) if self._space.short else share
 
     def trim(self) -> None:
         """Trim the unneeded segments after the current flush."""
-        if self._log.oldest_segment < self._log.current_segment:  # the floor looks at every partition
-            self._flusher.trim_before(self._floor(), self._floor, self._trimmed)
+        if self._log.oldest_segment < self._log.current_segment:  # else spare the pass over every partition
+            self._flusher.trim_before(self._oldest_needed(), self._oldest_needed, self._on_trimmed)
 
-    def _floor(self) -> int:
-        """The oldest segment that is still needed."""
+    def _oldest_needed(self) -> int:
+        """Return the oldest segment that is still needed."""
         log, now, fullness = self._log, self._clock.boottime(), self.fullness()
         floor = log.current_segment
         if fullness <= KEEP_FOR_LIVE:
-            floor = min(floor, self._ages.first_since(now - self._settings.log_keep_seconds, floor))
+            floor = min(floor, self._ages.oldest_full_after(now - self._settings.log_keep_seconds, floor))
         replicas = {hosted.partition_id: hosted for hosted in self._replicas}
+        # Segments up to a damaged one go as soon as this node's own replicas allow it, whatever followers need.
         own_floor = self._damaged_segments.newest + 1
+        keeps_for = None if fullness > KEEP_FOR_LIVE else (self._is_live if fullness > KEEP_FOR_ALL else _every_node)
         for partition in log.partitions():
             hosted = replicas.get(partition)
             if hosted is None:  # it is being opened or dropped
                 needed = log.snapshot_position(partition) + 1
             else:
-                counts = None if fullness > KEEP_FOR_LIVE else (self._is_live if fullness > KEEP_FOR_ALL else _any)
-                needed = first_needed(hosted, log, self.sending.get(partition), counts)
+                needed = first_needed(hosted, log, self.sending.get(partition), keeps_for)
             segment = log.segment_needed(partition, needed)
             floor = floor if segment is None else min(floor, segment)
             own = needed if hosted is None else first_needed(hosted, log, None, None)
@@ -79,31 +85,37 @@ class LogTrimmer:
             own_floor = own_floor if own_segment is None else min(own_floor, own_segment)
         return max(floor, own_floor)
 
-    def _let_log_replicas_go(self) -> None:
-        """Let log replicas trim the entries that every live full replica has."""
+    def _release_log_replica_entries(self) -> None:
+        """Let log replicas trim the entries that every live full replica has, which are those up to `replica.held`.
+
+        A log replica has no store to take a snapshot of, so it appends only the log record of a snapshot.
+        """
         log = self._log
         for hosted in self._replicas:
             replica = hosted.replica
-            if not replica.log_only or replica.held <= max(replica.first_position - 1, self._covered(hosted)):
+            if not replica.log_only or replica.held <= max(replica.first_position - 1, self._released(hosted)):
                 continue
             epoch = replica.epoch_at(replica.held)
             if epoch is not None and replica.held <= replica.durable:
-                self._logged_held[hosted.partition_id] = replica.held
+                self._released_to[hosted.partition_id] = replica.held
                 log.append_snapshot(hosted.partition_id, epoch, replica.held)
 
-    def _covered(self, hosted: HostedReplica) -> int:
-        return max(self._logged_held.get(hosted.partition_id, 0), self._log.snapshot_position(hosted.partition_id))
+    def _released(self, hosted: HostedReplica) -> int:
+        """Return the position up to which a log replica has already released its entries."""
+        return max(self._released_to.get(hosted.partition_id, 0), self._log.snapshot_position(hosted.partition_id))
 
     def _is_live(self, node: int) -> bool:
+        """Return whether the node was heard from recently, not counting this process's own stalls."""
         now = self._clock.boottime()
-        return now - self._peers.last_heard(node) < LIVE_SECONDS + self._peers.lateness.stalled(now)
+        return now - self._peers.last_heard(node) < LIVE_TIMEOUT_S + self._peers.lateness.stalled(now)
 
-    def _trimmed(self, first_positions: dict[int, int]) -> None:
+    def _on_trimmed(self, first_positions: dict[int, int]) -> None:
+        """Notify each Raft replica of the first position that is left in its log."""
         for partition, first in first_positions.items():
             hosted = self._replicas.get(partition)
             if hosted is not None and first > hosted.replica.first_position:
                 hosted.replica.snapshots.trimmed(first)
 
 
-def _any(_node: int) -> bool:
+def _every_node(_node: int) -> bool:
     return True

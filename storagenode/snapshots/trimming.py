@@ -1,5 +1,8 @@
 """Decides which log segments must be kept, and which snapshots would free them. Pure.
 
+All partitions of a node share one log, which is deleted from its start in whole files, the segments. `trimmer` and
+`keeper` act on these rules.
+
 A segment may be trimmed when all its entries are:
 - applied and covered by a durable local snapshot. If a restart finds the snapshot damaged, the state is rebuilt from
   the log, which must stay until then;
@@ -20,34 +23,39 @@ from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
 
 KEEP_FOR_ALL: Final = 1 / 2
+"""Up to this share of the log's bound (`log_bytes_max`), entries are kept for every follower that lacks them."""
 KEEP_FOR_LIVE: Final = 3 / 4
+"""Up to this share they are kept for followers on live nodes, and above it for none."""
 
 
 class SegmentAges:
     """Tracks when each segment became full. Segments from before this process count from its start."""
 
     def __init__(self) -> None:
-        self._since: dict[int, float] = {}
-        self._next = 0
+        self._since: dict[int, float] = {}  # segment → when it was first seen full
+        self._next = 0  # the first segment that has not been seen full
 
-    def look(self, oldest: int, current: int, now: float) -> None:
-        """The log has these segments at `now`."""
+    def observe(self, oldest: int, current: int, now: float) -> None:
+        """Record that the log now has the segments from `oldest` to `current`, of which all but the last are full."""
         for segment in range(max(oldest, self._next), current):
             self._since[segment] = now
         self._next = max(self._next, current)
         for segment in [segment for segment in self._since if segment < oldest]:
             del self._since[segment]
 
-    def first_since(self, time: float, current: int) -> int:
-        """The oldest segment that was not full before `time`."""
+    def oldest_full_after(self, time: float, current: int) -> int:
+        """Return the oldest segment that became full after `time`, or `current` if there is none."""
         return min((segment for segment, since in self._since.items() if since > time), default=current)
 
 
-def first_needed(hosted: HostedReplica, log: NodeLog, sending: int | None, counts: Callable[[int], bool] | None) -> int:
-    """The first position of a replica's log that must stay.
+def first_needed(
+    hosted: HostedReplica, log: NodeLog, sending: int | None, keeps_for: Callable[[int], bool] | None
+) -> int:
+    """Return the first position of a replica's log that must not be trimmed.
 
-    `sending`: the position of a snapshot of it that is on its way to a follower. `counts` says whether a follower's
-    node matters; None: no follower does.
+    `sending` is the position of a snapshot that a follower is fetching, which will need the entries after it.
+    `keeps_for` takes a node's id, and says whether to keep the entries that its follower lacks. None ignores all
+    followers. A replica that has lost its state keeps its whole log for the rebuild.
     """
     replica = hosted.replica
     if replica.lacks_state:
@@ -55,26 +63,29 @@ def first_needed(hosted: HostedReplica, log: NodeLog, sending: int | None, count
     needed = min(log.snapshot_position(hosted.partition_id), replica.applied) + 1
     if sending is not None:
         needed = min(needed, sending + 1)
-    if counts is None or replica.role != "leader":
+    if keeps_for is None or replica.role != "leader":
         return needed
     for peer in [member.replica for member in replica.membership.members if member.replica != replica.replica]:
         match = replica.match_of(peer)
-        if match is not None and peer not in replica.sending.installing_peers and counts(hosted.node_of(peer)):
+        if match is not None and peer not in replica.sending.installing_peers and keeps_for(hosted.node_of(peer)):
             needed = min(needed, match + 1)
     return needed
 
 
-def outgrown(hosted: HostedReplica, logged: int, least: int) -> bool:
-    """Whether the log since the last snapshot, `logged` bytes, is larger than the partition, and than `least`."""
-    return logged > least and hosted.partition.applied.position > 0 and logged > hosted.store.space().live
+def log_outgrew_store(hosted: HostedReplica, logged_bytes: int, min_bytes: int) -> bool:
+    """Return whether the bytes logged since the last snapshot exceed both `min_bytes` and the size of the store."""
+    return logged_bytes > min_bytes and hosted.partition.applied.position > 0 and logged_bytes > hosted.store.space().live
 
 
 def pinning(replicas: list[HostedReplica], log: NodeLog) -> list[HostedReplica]:
-    """The replicas whose log since their last snapshot starts in the oldest segment and is partly applied."""
-    first: dict[int, list[HostedReplica]] = {}
+    """Return the replicas whose snapshots would free the oldest full segment that any of `replicas` needs.
+
+    They are those whose log since their last snapshot starts in that segment, and is at least partly applied.
+    """
+    by_segment: dict[int, list[HostedReplica]] = {}
     for hosted in replicas:
         covered = log.snapshot_position(hosted.partition_id)
         segment = log.segment_needed(hosted.partition_id, covered + 1)
         if segment is not None and segment < log.current_segment and hosted.partition.applied.position > covered:
-            first.setdefault(segment, []).append(hosted)
-    return first[min(first)] if first else []
+            by_segment.setdefault(segment, []).append(hosted)
+    return by_segment[min(by_segment)] if by_segment else []

@@ -1,5 +1,8 @@
 """Rebuilds a damaged replica from the local snapshot and log, or from another replica.
 
+A repair starts when a read, the scrub or the log reports damage, and retries in the background until the replica is
+rebuilt or dropped. `replicas.health` defines the states that it goes through.
+
 During the repair, the replica serves nothing and hands over leadership. The old store stays until the new one is fully
 verified, so no data is discarded if all replicas turn out to be damaged.
 """
@@ -23,15 +26,15 @@ from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
 from trizone.storagenode.storage.store import Restoration, StoreError
 
-HAND_OVER_SECONDS: Final = 2.0
+HAND_OVER_TIMEOUT_S: Final = 2.0
 """How long to wait for another replica to take over."""
-STEP_SECONDS: Final = 0.05
-AGAIN_SECONDS_FIRST: Final = 1.0
-AGAIN_SECONDS_MAX: Final = 600.0
+HAND_OVER_POLL_INTERVAL_S: Final = 0.05
+RETRY_INTERVAL_S: Final = 1.0
+RETRY_INTERVAL_MAX_S: Final = 600.0
 """The longest backoff between attempts that found no repair source."""
-UNREADABLE_SECONDS: Final = 5.0
+UNREADABLE_TIMEOUT_S: Final = 5.0
 """How long to wait for read errors to clear before fetching the data from peers."""
-LOOK_BYTES: Final = 1 << 20
+PROBE_BYTES: Final = 1 << 20
 """Bytes read to test whether the log is readable again."""
 
 NEEDS_SPACE: Final = "the repair waits for disk space"
@@ -45,7 +48,7 @@ _log = logging.getLogger(__name__)
 
 
 class Repairs:
-    """One repair per partition at a time."""
+    """Runs the repairs of a node's replicas, at most one per replica. `repaired` counts the finished ones."""
 
     def __init__(self, parts: NodeParts, copier: SnapshotCopier, installer: Installer) -> None:
         self._tasks = parts.tasks
@@ -62,7 +65,7 @@ class Repairs:
         self.repaired = 0
 
     def damaged(self, hosted: HostedReplica, fault: Damage, reason: str, covers: int = 0) -> None:
-        """Record a fault of this replica, and have it repaired."""
+        """Record damage to this replica, and have it repaired. `covers` is a position that a peer's snapshot needs."""
         hosted.change_health(Found(fault, reason, covers))
         self.resume(hosted)
 
@@ -75,22 +78,23 @@ class Repairs:
             self._tasks.essential(self._avoid_leading(hosted))
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
-        """Committed entries are unreadable: fetch the state from a replica that has applied them."""
+        """Start a repair because committed entries are unreadable. The state comes from a peer that applied them."""
         self._damaged_segments.add(error)
         hosted.lose_state()
         fault = Damage.LOG_READ if isinstance(error, LogUnreadable) else Damage.LOG
         self.damaged(hosted, fault, "the log that it goes on with is damaged", hosted.replica.commit)
 
     async def _repair(self, hosted: HostedReplica) -> None:
-        offered: set[int] = set()
-        backoff = Backoff(AGAIN_SECONDS_FIRST, AGAIN_SECONDS_MAX)
+        """Try local data and then the peers, with backoff, until the replica is intact or dropped."""
+        offered: set[int] = set()  # the replicas that this repair has handed leadership to
+        backoff = Backoff(RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S)
         try:
             while hosted.health.is_damaged and not hosted.dropped:
-                if hosted.health.faults == {Damage.LOG_READ} and await self._reads_again(hosted):
+                if hosted.health.faults == {Damage.LOG_READ} and await self._resume_if_readable(hosted):
                     continue
-                await self._let_another_lead(hosted, offered)
+                await self._hand_over(hosted, offered)
                 try:
-                    is_rebuilt = await self._from_own(hosted) or await self._from_another(hosted)
+                    is_rebuilt = await self._rebuild_locally(hosted) or await self._rebuild_from_peer(hosted)
                     if is_rebuilt and (hosted.dropped or not hosted.health.is_damaged):  # else the damage is new
                         break
                 except (OSError, StoreError) as error:
@@ -106,63 +110,70 @@ class Repairs:
             _log.warning("partition %d is whole again", hosted.partition_id)
 
     async def _avoid_leading(self, hosted: HostedReplica) -> None:
-        """A replica may win an election during a long repair, and would then block its partition."""
+        """Hand over whenever the replica wins an election during its repair, since it would block its partition."""
         while hosted.health.is_damaged and not hosted.dropped:
-            await asyncio.sleep(AGAIN_SECONDS_FIRST)
+            await asyncio.sleep(RETRY_INTERVAL_S)
             if hosted.health.is_damaged and not hosted.health.serves:
-                self._hand_overs.to_intact(hosted, HAND_OVER_SECONDS)
+                self._hand_overs.to_intact(hosted, HAND_OVER_TIMEOUT_S)
 
-    async def _let_another_lead(self, hosted: HostedReplica, offered: set[int]) -> None:
-        """Hand over to each peer once, and later only to those that serve. The repair's backoff slows any circling."""
+    async def _hand_over(self, hosted: HostedReplica, offered: set[int]) -> None:
+        """If the replica leads, pass the leadership on, and wait briefly for that to finish.
+
+        Each peer is tried once and added to `offered`; after that only peers that serve are. If all replicas are
+        damaged, leadership may go round in a circle, which the repair's backoff slows.
+        """
         if hosted.replica.role != "leader":
             return
-        if heir := self._hand_overs.to_any(hosted, frozenset(offered)):
-            offered.add(heir)
+        if successor := self._hand_overs.to_any(hosted, frozenset(offered)):
+            offered.add(successor)
         else:
-            self._hand_overs.to_intact(hosted, HAND_OVER_SECONDS)
+            self._hand_overs.to_intact(hosted, HAND_OVER_TIMEOUT_S)
         waited = 0.0
-        while hosted.replica.handing_over and waited < HAND_OVER_SECONDS:
-            await asyncio.sleep(STEP_SECONDS)
-            waited += STEP_SECONDS
+        while hosted.replica.handing_over and waited < HAND_OVER_TIMEOUT_S:
+            await asyncio.sleep(HAND_OVER_POLL_INTERVAL_S)
+            waited += HAND_OVER_POLL_INTERVAL_S
 
     # --- from local data ---
 
-    async def _reads_again(self, hosted: HostedReplica) -> bool:
-        """Whether the read errors clear soon, so that the replica can resume.
+    async def _resume_if_readable(self, hosted: HostedReplica) -> bool:
+        """Wait briefly for the log's read errors to clear, and if so resume with the present store and return True.
 
         It may be the only replica that still has its state, and fetching from peers can take long.
         """
         applied, waited = hosted.partition.applied.position, 0.0
 
-        def is_all() -> bool:
-            goes_on = applied >= hosted.replica.first_position - 1
-            return hosted.health.faults == {Damage.LOG_READ} and goes_on and not hosted.dropped
+        def can_resume() -> bool:
+            log_continues = applied >= hosted.replica.first_position - 1
+            return hosted.health.faults == {Damage.LOG_READ} and log_continues and not hosted.dropped
 
-        while is_all():
+        while can_resume():
             try:
-                await self._reader.read(hosted.partition_id, applied + 1, LOOK_BYTES)
+                await self._reader.read(hosted.partition_id, applied + 1, PROBE_BYTES)
             except LogError:
-                if waited >= UNREADABLE_SECONDS:
+                if waited >= UNREADABLE_TIMEOUT_S:
                     return False
-                await asyncio.sleep(UNREADABLE_SECONDS / 10)
-                waited += UNREADABLE_SECONDS / 10
+                await asyncio.sleep(UNREADABLE_TIMEOUT_S / 10)
+                waited += UNREADABLE_TIMEOUT_S / 10
             else:
-                if is_all():
+                if can_resume():
                     hosted.state_restored()
                     return True
         return False
 
-    async def _from_own(self, hosted: HostedReplica) -> bool:
-        """Rebuild from the local snapshot, or from an untrimmed log. Later entries are replayed afterwards."""
+    async def _rebuild_locally(self, hosted: HostedReplica) -> bool:
+        """Rebuild from the local snapshot, or from an untrimmed log. Later entries are replayed afterwards.
+
+        Returns whether nothing is left to do: the store is replaced, or the replica is dropped.
+        """
         if not hosted.health.trusts_own_files or hosted.replica.lacks_state:
             return False
         async with self._copier.bulk:
             if hosted.dropped:  # the log has forgotten it too
                 return True
-            made = await self._made_of_own(hosted)
-            if made is None:
+            built = await self._build_local_store(hosted)
+            if built is None:
                 return False
-            restoration, applied = made
+            restoration, applied = built
             # The replica may since have been dropped or found diverged, or its log trimmed past the rebuilt state.
             if hosted.dropped or not hosted.health.trusts_own_files or applied < hosted.replica.first_position - 1:
                 await self._executor.run(restoration.discard)
@@ -172,8 +183,12 @@ class Repairs:
             hosted.state_restored()
         return True
 
-    async def _made_of_own(self, hosted: HostedReplica) -> tuple[Restoration, int] | None:
-        """A rebuilt state and its applied position."""
+    async def _build_local_store(self, hosted: HostedReplica) -> tuple[Restoration, int] | None:
+        """Build a store from the local snapshot, or an empty one if the log is untrimmed.
+
+        Returns it, not yet installed, with its applied position; None if neither way works. Only a lack of space is
+        raised.
+        """
         first = hosted.replica.first_position
         snapshot = self._newest_installed(hosted)
         try:
@@ -189,7 +204,7 @@ class Repairs:
                 raise
             _log.error("partition %d cannot be rebuilt now: %s", hosted.partition_id, error)
             return None
-        if first > 1:
+        if first > 1:  # the log is trimmed, so it cannot be replayed into an empty store
             hosted.change_health(Found(Damage.SNAPSHOT, "it has no intact snapshot"))
             return None
         try:
@@ -201,6 +216,7 @@ class Repairs:
             return None
 
     def _newest_installed(self, hosted: HostedReplica) -> Snapshot | None:
+        """Return the newest local snapshot, skipping downloads that the log does not record yet."""
         for snapshot in reversed(self._folder.all(hosted.partition_id, hosted.replica.replica)):
             if snapshot.is_installed(self._log.snapshot_position(hosted.partition_id)):
                 return snapshot
@@ -217,35 +233,42 @@ class Repairs:
 
     # --- from another replica ---
 
-    async def _from_another(self, hosted: HostedReplica) -> bool:
-        """Try the leader first, then the other peers. If this replica leads, every hand-over has come back to it."""
+    async def _rebuild_from_peer(self, hosted: HostedReplica) -> bool:
+        """Fetch a snapshot from the leader, or else from the other peers. Return whether the replica is intact.
+
+        If this replica still leads, every hand-over has come back to it, so no peer is taken to be intact.
+        """
         replica = hosted.replica
-        others = [each for each in hosted.nodes if each != replica.replica]
+        peers = [each for each in hosted.nodes if each != replica.replica]
         if replica.role == "leader":
-            await self._beyond_repair(hosted)
+            await self._declare_beyond_repair(hosted)
             return False
         async with self._copier.bulk:  # a snapshot of the damaged state must not appear during the fetch
             if not hosted.health.is_damaged:  # a snapshot from the leader was installed meanwhile
                 return True
-        hopeful = False
-        for source in sorted(others, key=lambda each: each != replica.leader):
+        may_have_source = False
+        for source in sorted(peers, key=lambda each: each != replica.leader):
             if hosted.dropped:  # the log has forgotten it too
                 return False
             replica.snapshots.want_state(max(hosted.health.covers, self._log.snapshot_position(hosted.partition_id)))
             hosted.touch()
-            hopeful |= await self._installer.mend(hosted, source)
+            may_have_source |= await self._installer.mend(hosted, source)
             replica.snapshots.want_no_state()  # a replica that waits for another's state takes no snapshots of its own
             hosted.touch()
             if not hosted.health.is_damaged:
                 return True
-        if hopeful:
+        if may_have_source:
             hosted.change_health(Blocked(NEEDS_SPACE if self._installer.lacks_space(hosted) else NEEDS_PEER))
         else:
-            await self._beyond_repair(hosted)
+            await self._declare_beyond_repair(hosted)
         return False
 
-    async def _beyond_repair(self, hosted: HostedReplica) -> None:
-        """The replica may serve its intact rows only if its sum shows that none is hidden."""
+    async def _declare_beyond_repair(self, hosted: HostedReplica) -> None:
+        """Record that no intact source exists. The search for one goes on.
+
+        The replica may then serve its intact rows, but only if its row sum shows that none is hidden. So the store is
+        verified first.
+        """
         try:
             if not (hosted.health.hides_rows or hosted.dropped):
                 await require_whole(hosted.store, self._executor, self._copier.pace.take)

@@ -1,4 +1,4 @@
-"""Scrubbing: a slow, continuous search for corrupt data.
+"""Scrubs a node's data: searches slowly and continuously for corruption that no request has met yet.
 
 The scrub walks each replica in turn. It verifies every row's checksum and compares the sum of all rows with the stored
 sum, which reveals rows hidden by a flipped bit. It also reads the log's full segments. Leaders compare their replicas'
@@ -28,8 +28,8 @@ from trizone.storagenode.storage.store import StoreBroken
 from trizone.storagenode.upkeep.repair import Repairs
 
 METHOD: Final = "Peer/Sums"
-COMPARE_SECONDS: Final = 10.0
-ROUNDS_TO_ALL: Final = 60
+COMPARE_INTERVAL_S: Final = 10.0
+FULL_COMPARE_ROUNDS: Final = 60
 """Once in this many rounds, partitions are compared even if they are unchanged since they last agreed."""
 LOG_BYTES: Final = 1 << 20
 """Log bytes verified per slice."""
@@ -40,15 +40,17 @@ BYTES_PER_SECOND_MIN: Final = 4 << 20
 """The minimum scrub rate: about 1 % of a core."""
 SHARE_OF_INTERVAL: Final = 0.5
 """Rounds start this fraction of the interval apart, so damage just after a check is still found within it."""
-LOCKED_SECONDS: Final = 2.0
-PAUSE_SECONDS_MIN: Final = 0.1
+LOCKED_RETRY_INTERVAL_S: Final = 2.0
+"""How often a round returns to the replicas that lacked their encryption keys."""
+ROUND_PAUSE_MIN_S: Final = 0.1
 
 _log = logging.getLogger(__name__)
 _Sums = dict[int, dict[int, int]]
+"""Replica id → log position → the sum of its rows at that position."""
 
 
 def rate(work: int, interval: float, allowed: int) -> int:
-    """The rate that scrubs `work` bytes in half the time between rounds, capped at `allowed`.
+    """Return the rate that scrubs `work` bytes in half the time between rounds, capped at `allowed` bytes a second.
 
     This is slow enough to go unnoticed, and leaves a margin because client load slows the scrub.
     """
@@ -56,7 +58,10 @@ def rate(work: int, interval: float, allowed: int) -> int:
 
 
 class Scrub:
-    """Walks and compares; the numbers are for metrics."""
+    """A node's two scrub loops, `run` and `run_comparing`, and the handler `serve` for other nodes' comparisons.
+
+    The scrub slows down while `busy` returns True. The public counters are for metrics.
+    """
 
     def __init__(self, parts: NodeParts, repairs: Repairs, busy: Callable[[], bool]) -> None:
         self._clock = parts.clock
@@ -82,26 +87,26 @@ class Scrub:
         self.replicas_compared = 0
         self.damaged_rows = 0
         self.wrong_sums = 0
-        self.differences = 0
+        self.differences = 0  # comparisons that found replicas to differ
 
     # --- the replica's own rows ---
 
     async def run(self) -> None:
         """Scrub all replicas in rounds, until cancelled."""
         while True:
-            begun = self._clock.boottime()
-            self._pace.bytes_per_second = self._needed()
+            began_at = self._clock.boottime()
+            self._pace.bytes_per_second = self._rate_for_round()
             locked = await self._check_unlocked(self._replicas)
             await self.check_log()
-            ends = begun + self._interval * SHARE_OF_INTERVAL
-            while locked and self._clock.boottime() + LOCKED_SECONDS < ends:
-                await asyncio.sleep(LOCKED_SECONDS)
+            ends_at = began_at + self._interval * SHARE_OF_INTERVAL
+            while locked and self._clock.boottime() + LOCKED_RETRY_INTERVAL_S < ends_at:
+                await asyncio.sleep(LOCKED_RETRY_INTERVAL_S)
                 locked = await self._check_unlocked(locked)
-            locked.clear()
-            await asyncio.sleep(max(ends - self._clock.boottime(), PAUSE_SECONDS_MIN))
+            locked.clear()  # hold no reference to a replica during the long sleep
+            await asyncio.sleep(max(ends_at - self._clock.boottime(), ROUND_PAUSE_MIN_S))
 
     async def _check_unlocked(self, replicas: Iterable[HostedReplica]) -> list[HostedReplica]:
-        """Returns those that lack their keys, as all encrypted ones do just after a start."""
+        """Check these replicas, and return those that lack their keys, as all encrypted ones do just after a start."""
         locked = []
         for hosted in replicas:
             await self.check(hosted)
@@ -109,8 +114,8 @@ class Scrub:
                 locked.append(hosted)
         return locked
 
-    def _needed(self) -> int:
-        """Bytes per second for the round that begins."""
+    def _rate_for_round(self) -> int:
+        """Return the bytes per second for the round that begins, from the size of the stores and the log."""
         settings, log = self._settings, self._log
         applied = [hosted.partition.applied for hosted in self._replicas]
         work = sum(state.size + state.items * ROW_BYTES for state in applied)
@@ -118,22 +123,22 @@ class Scrub:
         return rate(work, self._interval, settings.scrub_bytes_per_second)
 
     async def check(self, hosted: HostedReplica) -> None:
-        """Walk over one replica's rows."""
+        """Verify one replica's rows and their sum, and report any damage for repair."""
         if not _may_be_checked(hosted):
             return
-        seen, work = 0, 0
+        rows_counted, work = 0, 0
         try:
             async for walk in steps(hosted.store, self._executor):
                 if walk.void or not _may_be_checked(hosted):
                     return
-                self.rows_checked += walk.rows - seen
-                seen = walk.rows
+                self.rows_checked += walk.rows - rows_counted
+                rows_counted = walk.rows
                 if walk.whole:
                     self.replicas_checked += 1
                     self.damaged_rows += walk.damaged_rows
                     require_intact(walk, hosted.store)
-                before, work = work, walk.size + walk.rows * ROW_BYTES
-                await self._pace.take(work - before)
+                work_before, work = work, walk.size + walk.rows * ROW_BYTES
+                await self._pace.take(work - work_before)
         except StoreLocked:
             return
         except DAMAGE as error:
@@ -144,17 +149,17 @@ class Scrub:
     # --- the node's log ---
 
     async def check_log(self) -> None:
-        """Verify the log's full segments."""
+        """Verify the log's full segments. A damaged one is recorded, so that snapshots cover it and it is trimmed."""
         log = self._log
         for segment in range(log.oldest_segment, log.current_segment):
-            number = 0
+            resume_at = 0
             try:
                 while True:
-                    check = partial(log.check, segment, number, LOG_BYTES)
-                    number, size = await self._executor.run(check)
+                    check = partial(log.check, segment, resume_at, LOG_BYTES)
+                    resume_at, size = await self._executor.run(check)
                     self.log_bytes_checked += size
                     await self._pace.take(size)
-                    if not number:
+                    if not resume_at:
                         break
             except LogTrimmed:
                 continue
@@ -166,57 +171,58 @@ class Scrub:
     async def run_comparing(self) -> None:
         """Periodically compare the partitions led here, until cancelled."""
         while True:
-            await asyncio.sleep(min(COMPARE_SECONDS, self._interval))
+            await asyncio.sleep(min(COMPARE_INTERVAL_S, self._interval))
             await self.compare()
 
     async def compare(self) -> None:
         """Compare checksums with the other replicas of the partitions led here, with one call per node."""
         self._rounds += 1
-        if self._rounds % ROUNDS_TO_ALL == 0:
+        if self._rounds % FULL_COMPARE_ROUNDS == 0:
             self._agreed.clear()
-        questions: dict[int, replication_pb2.SumsRequest] = {}
-        own: dict[int, dict[int, int]] = {}
+        requests: dict[int, replication_pb2.SumsRequest] = {}  # by node
+        own_sums: dict[int, dict[int, int]] = {}  # by partition and position
         for hosted in self._replicas:
-            if (
-                not hosted.owns_keys or hosted.health.is_damaged
-            ):  # sealed replicas release their rows at different times
+            # Only unsplit partitions are compared: sealed replicas release their rows at different times.
+            if not hosted.owns_keys or hosted.health.is_damaged:
                 continue
             known = hosted.partition.row_sums.known()
             if self._agreed.get(hosted.partition_id) == (max(known), hosted.replica.membership.version):
                 continue  # nothing was written since
-            own[hosted.partition_id] = known
+            own_sums[hosted.partition_id] = known
             for replica, node in hosted.nodes.items():
                 if replica != hosted.replica.replica and node:
-                    asked = questions.setdefault(node, self._question(node)).replicas.add()
-                    asked.partition, asked.replica = hosted.partition_id, replica
-                    asked.positions.extend(known)
-        found: dict[int, _Sums] = {}
-        for node in sorted(questions):
-            for answer in await self._ask(node, questions[node]):
+                    query = requests.setdefault(node, self._new_request(node)).replicas.add()
+                    query.partition, query.replica = hosted.partition_id, replica
+                    query.positions.extend(known)
+        peer_sums: dict[int, _Sums] = {}  # by partition
+        for node in sorted(requests):
+            for answer in await self._call_peer(node, requests[node]):
                 if not answer.positions:
                     continue  # it has no checksum at any of these positions yet
-                sums = found.setdefault(answer.partition, {})
-                sums[answer.replica] = dict(zip(answer.positions, _split(answer.sums), strict=False))
-        for partition, sums in found.items():
+                sums = peer_sums.setdefault(answer.partition, {})
+                sums[answer.replica] = dict(zip(answer.positions, _decode_sums(answer.sums), strict=False))
+        for partition, sums in peer_sums.items():
             hosted_now = self._replicas.get(partition)
             if hosted_now is not None and hosted_now.serving:
-                sums[hosted_now.replica.replica] = own[partition]
-                await self._judge(hosted_now, sums)
+                sums[hosted_now.replica.replica] = own_sums[partition]
+                await self._act_on_sums(hosted_now, sums)
 
-    def _question(self, node: int) -> replication_pb2.SumsRequest:
+    def _new_request(self, node: int) -> replication_pb2.SumsRequest:
         return replication_pb2.SumsRequest(cluster_id=self._cluster_id, from_node=self._node, to_node=node)
 
-    async def _ask(self, node: int, question: replication_pb2.SumsRequest) -> list[replication_pb2.ReplicaSums]:
+    async def _call_peer(self, node: int, request: replication_pb2.SumsRequest) -> list[replication_pb2.ReplicaSums]:
+        """Call Peer/Sums on a node and return its replicas' sums, or none if it cannot be reached."""
         address = self._peers.address_of(node)
         if address is None:
             return []
         try:
-            answer = await self._transport.call(address, METHOD, question.SerializeToString(), CALL_TIMEOUT_S)
+            answer = await self._transport.call(address, METHOD, request.SerializeToString(), CALL_TIMEOUT_S)
         except TransportError:
-            return []  # asked again soon
+            return []  # the next round asks again
         return list(replication_pb2.SumsReply.FromString(answer).replicas)
 
-    async def _judge(self, hosted: HostedReplica, sums: _Sums) -> None:
+    async def _act_on_sums(self, hosted: HostedReplica, sums: _Sums) -> None:
+        """Compare one partition's sums: remember an agreement, have an outvoted replica repaired, or log a tie."""
         verdict = judge(sums)
         self.replicas_compared += verdict.compared
         if verdict.undecided:
@@ -230,48 +236,49 @@ class Scrub:
                 )
             return
         self._undecided.pop(hosted.partition_id, None)
-        if not verdict.odd:
+        if not verdict.odd:  # no replica is outvoted
             newest, membership = max(sums[hosted.replica.replica]), hosted.replica.membership
             if sums.keys() == set(membership.replicas()) and all(newest in each for each in sums.values()):
                 self._agreed[hosted.partition_id] = newest, membership.version
             return
         self.differences += 1
         if verdict.odd == hosted.replica.replica:
-            self._differs(hosted)
+            self._repair_diverged(hosted)
             return
-        question = self._question(hosted.nodes[verdict.odd])
-        question.replicas.add(partition=hosted.partition_id, replica=verdict.odd, differs=True)
-        await self._ask(question.to_node, question)
+        request = self._new_request(hosted.nodes[verdict.odd])
+        request.replicas.add(partition=hosted.partition_id, replica=verdict.odd, differs=True)
+        await self._call_peer(request.to_node, request)
 
-    def _differs(self, hosted: HostedReplica) -> None:
+    def _repair_diverged(self, hosted: HostedReplica) -> None:
         reason = "its rows differ from those of the two other replicas"
         self._repairs.damaged(hosted, Damage.DIVERGED, reason)
 
     async def serve(self, message: bytes) -> bytes:
-        """Answer a leader's Peer/Sums call."""
+        """Answer a leader's Peer/Sums call with the sums it asks for, and repair a replica that it says `differs`."""
         request = replication_pb2.SumsRequest.FromString(message)
         reply = replication_pb2.SumsReply()
         if request.cluster_id != self._cluster_id or request.to_node != self._node:
             return reply.SerializeToString()
-        for asked in request.replicas:
-            hosted = self._replicas.get(asked.partition)
-            if hosted is None or hosted.replica.replica != asked.replica:
+        for query in request.replicas:
+            hosted = self._replicas.get(query.partition)
+            if hosted is None or hosted.replica.replica != query.replica:
                 continue
-            if asked.differs:
-                self._differs(hosted)
+            if query.differs:
+                self._repair_diverged(hosted)
             if not _may_be_checked(hosted):
                 continue
             known = hosted.partition.row_sums.known()
-            positions = [position for position in asked.positions if position in known]
+            positions = [position for position in query.positions if position in known]
             sums = b"".join(known[position].to_bytes(16, "little") for position in positions)
-            reply.replicas.add(partition=asked.partition, replica=asked.replica, positions=positions, sums=sums)
+            reply.replicas.add(partition=query.partition, replica=query.replica, positions=positions, sums=sums)
         return reply.SerializeToString()
 
 
 def _may_be_checked(hosted: HostedReplica) -> bool:
-    """Whether the replica has its state and its keys, and nothing is known to be wrong with it."""
+    """Return whether the replica has its state and its keys, and is not known to be damaged."""
     return not (hosted.dropped or hosted.locked or hosted.replica.lacks_state or hosted.health.is_damaged)
 
 
-def _split(sums: bytes) -> list[int]:
+def _decode_sums(sums: bytes) -> list[int]:
+    """Split concatenated 128-bit sums."""
     return [int.from_bytes(sums[at : at + 16], "little") for at in range(0, len(sums), 16)]

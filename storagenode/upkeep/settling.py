@@ -1,4 +1,7 @@
-"""Resolves the item marks and ledger rows that transaction coordinators leave behind.
+"""Resolves the transactions that their coordinators have abandoned, and deletes expired ledger rows.
+
+In a two-phase commit, a router locks items with *marks*, records the outcome of its *attempt* in the *ledger*, an
+internal table, and then notifies the partitions. If it dies in between, the marks stay.
 
 A leader scans its partition's marks. Those old enough to suggest a dead coordinator are resolved through the ledger
 (`cluster.settlement`). This is safe even if the coordinator is alive, because only one decision wins. The age limits
@@ -23,22 +26,22 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.upkeep.ledger_sweep import LedgerSweep
 
-SWEEP_SECONDS = 0.25
-MARK_SECONDS = 2.0
+SWEEP_INTERVAL_S = 0.25
+MARK_TIMEOUT_S = 2.0
 """A leader resolves a mark after observing it for this long, or this long after its coordinator's last sign of life.
 
 This exceeds a typical failover, which a coordinator may be waiting for. Wall clocks are not used, since they may differ
 between leaders. Followers count too, or frequent changes of the leader would keep a mark forever.
 """
-UNDER_WAY_MAX = 64
-"""Attempts that are settled at the same time."""
+RUNNING_MAX = 64
+"""The most attempts and ledger deletions that a node works on at the same time."""
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
 class _Watch:
-    """Since when an attempt has shown no sign of life, and the version of its ledger row at the last one."""
+    """The time of an attempt's last sign of life, and the version that its ledger row had then."""
 
     since: float
     version: int = 0
@@ -53,71 +56,82 @@ class Settling:
         self._watchlist = parts.replicas.watchlist(lambda hosted: hosted.partition.marks or _is_ledger(hosted))
         self._topology = parts.topology
         self._requests = requests
-        self._under_way: set[tuple[int, bytes]] = set()  # (partition, attempt); no attempt: its expired rows
-        self._seen: dict[int, dict[bytes, _Watch]] = {}  # by partition and attempt
-        self._time = RunningTime(parts.clock, 2 * SWEEP_SECONDS)
+        self._running: set[tuple[int, bytes]] = set()  # (partition, attempt); b"" stands for deleting ledger rows
+        self._watches: dict[int, dict[bytes, _Watch]] = {}  # by partition and attempt
+        self._time = RunningTime(parts.clock, 2 * SWEEP_INTERVAL_S)  # does not count this process's stalls
         self._ledger = LedgerSweep(parts.clock, parts.replicas.get, requests)
-        self.settled = 0
+        self.resolved = 0
 
     async def run(self) -> None:
         """Sweep periodically, until cancelled."""
         while True:
-            await asyncio.sleep(SWEEP_SECONDS)
+            await asyncio.sleep(SWEEP_INTERVAL_S)
             self.sweep()
 
     def sweep(self) -> None:
-        """Check the ledger and every partition with marks once."""
-        seen, self._seen = self._seen, {}
+        """Check every partition that has marks or holds the ledger once, and start the work that is due."""
+        previous, self._watches = self._watches, {}
         for hosted in self._watchlist():
             partition = hosted.partition_id
             if hosted.partition.marks and hosted.partition.split is None:
-                self._sweep_marks(hosted, seen.get(partition, {}))
+                self._sweep_marks(hosted, previous.get(partition, {}))
             if not hosted.owns_keys:
                 self._ledger.walks.pop(partition, None)
             elif _is_ledger(hosted):
-                self._sweep_rows(hosted)
+                self._sweep_ledger(hosted)
 
-    def _start(self, hosted: HostedReplica, what: bytes, work: Coroutine[Any, Any, None]) -> None:
+    def _start(self, hosted: HostedReplica, attempt: bytes, work: Coroutine[Any, Any, None]) -> None:
         """Start this work in the background, unless it is already running or the concurrency limit is reached."""
-        key = (hosted.partition_id, what)
-        if key in self._under_way or len(self._under_way) >= UNDER_WAY_MAX:
+        key = (hosted.partition_id, attempt)
+        if key in self._running or len(self._running) >= RUNNING_MAX:
             work.close()
             return
-        self._under_way.add(key)
-        self._tasks.essential(self._guarded(key, work))
+        self._running.add(key)
+        self._tasks.essential(self._run_work(key, work))
 
-    async def _guarded(self, key: tuple[int, bytes], work: Coroutine[Any, Any, None]) -> None:
+    async def _run_work(self, key: tuple[int, bytes], work: Coroutine[Any, Any, None]) -> None:
+        """Run what `_start` has admitted, and free its place afterwards."""
         try:
             await work
-            self.settled += 1
+            self.resolved += 1
         except ApiError as error:  # the next sweep tries again
             _log.debug("a transaction in partition %d is not settled yet: %s", key[0], error)
         finally:
-            self._under_way.discard(key)
+            self._running.discard(key)
 
-    def _sweep_rows(self, hosted: HostedReplica) -> None:
-        if (hosted.partition_id, b"") not in self._under_way and (rows := self._ledger.next_expired(hosted)):
+    def _sweep_ledger(self, hosted: HostedReplica) -> None:
+        """Start deleting the next expired rows of a ledger partition, unless a deletion is running."""
+        if (hosted.partition_id, b"") not in self._running and (rows := self._ledger.next_expired(hosted)):
             self._start(hosted, b"", self._ledger.delete(hosted, rows))
 
-    def _sweep_marks(self, hosted: HostedReplica, before: dict[bytes, _Watch]) -> None:
+    def _sweep_marks(self, hosted: HostedReplica, previous: dict[bytes, _Watch]) -> None:
+        """Time each attempt that has marks here and, on the leader, start resolving those that have timed out.
+
+        `previous` holds the last sweep's watches. Those of attempts without marks are dropped.
+        """
         attempts: dict[bytes, tuple[bytes, list[ItemLocation]]] = {}
         for key, mark in hosted.partition.marks.items():
             _, items = attempts.setdefault(mark.attempt, (mark.transaction, []))
             items.append(ItemLocation(hosted.table_id, key))
         now = self._time.now()
-        seen = self._seen[hosted.partition_id] = {attempt: before.get(attempt) or _Watch(now) for attempt in attempts}
-        for attempt, watch in seen.items():
-            if now - watch.since >= MARK_SECONDS and hosted.owns_keys:
+        watches = {attempt: previous.get(attempt) or _Watch(now) for attempt in attempts}
+        self._watches[hosted.partition_id] = watches
+        for attempt, watch in watches.items():
+            if now - watch.since >= MARK_TIMEOUT_S and hosted.owns_keys:
                 transaction, items = attempts[attempt]
-                self._start(hosted, attempt, self._settle(transaction, attempt, items, watch))
+                self._start(hosted, attempt, self._resolve(transaction, attempt, items, watch))
 
-    async def _settle(self, transaction: bytes, attempt: bytes, items: list[ItemLocation], watch: _Watch) -> None:
+    async def _resolve(self, transaction: bytes, attempt: bytes, items: list[ItemLocation], watch: _Watch) -> None:
+        """Commit or cancel an attempt's marks as the ledger says, unless its coordinator shows a new sign of life.
+
+        An attempt that the ledger has not decided is recorded there as refused, and cancelled.
+        """
         def is_news(row: Row) -> bool:
             before, watch.version = watch.version, row.version
             return before != row.version
 
         committed = await settle(self._requests, self._topology(), transaction, attempt, self._now_ms(), is_news)
-        if committed is None:
+        if committed is None:  # the coordinator is alive, so the timeout starts again
             watch.since = self._time.now()
             return
         await finish(self._requests, attempt, items, commit=committed)

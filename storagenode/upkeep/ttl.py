@@ -1,4 +1,7 @@
-"""Deletes expired items at a steady rate, in the partitions that this node leads.
+"""Implements time to live: deletes expired items at a steady rate, in the partitions that this node leads.
+
+Each partition has an expiry index (`state.expiry`), which lists its items by expiry time. A sweep first advances the
+backfill of that index, if the setting has changed, and then deletes the items that it lists as expired.
 
 Each item is rechecked when its delete is evaluated, since an update may have changed its expiry time. The delete is an
 ordinary log entry, flagged as written by the service.
@@ -18,23 +21,24 @@ from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.integrity.verification import Verification
 
 BATCH_ROWS: Final = 100
-"""Items deleted in one go."""
+"""Items deleted before the sweep yields to the event loop."""
 SWEEP_ROWS_MAX: Final = 5_000
-"""Items of one partition deleted in one sweep: clients' writes come in between."""
+"""The most items that one sweep deletes in one partition, to leave room for clients' writes."""
 STEPS_MAX: Final = 50
 """Maximum backfill steps of an expiry index per sweep."""
-STEP_WAIT_SECONDS: Final = 0.005
+STEP_POLL_INTERVAL_S: Final = 0.005
 
 
 class TimeToLive:
-    """Sweeps every `interval` seconds."""
+    """The background loop that sweeps a node's partitions for expired items every `interval` seconds."""
 
     def __init__(self, clock: Clock, replicas: ReplicaDirectory, interval: float) -> None:
         self._clock = clock
         self._watchlist = replicas.watchlist(lambda hosted: hosted.partition.expiry is not None)
         self._interval = interval
         self._verifications: dict[int, tuple[tuple[int, int], Verification | None]] = replicas.notes()
-        self._spared: dict[int, set[bytes]] = {}  # row keys that the last sweep left, by partition
+        """Partition → (epoch, generation of its expiry index), and the store's verification: None once passed."""
+        self._spared: dict[int, set[bytes]] = {}  # by partition: just written items that the last sweep left
 
     async def run(self) -> None:
         """Sweep until cancelled."""
@@ -49,40 +53,49 @@ class TimeToLive:
                     await asyncio.sleep(0)
 
     async def sweep(self, hosted: HostedReplica, *, spares: bool = True) -> bool:
-        """Sweep one partition once, and return whether more may be due. `spares` leaves items that are just written."""
+        """Sweep one partition once, and return whether work may be left. Damage is reported for repair.
+
+        With `spares`, an item that was written within the last interval survives one sweep. So a client can read back
+        an item that it wrote already expired, as in DynamoDB.
+        """
         try:
-            await self._make_whole(hosted)
-            is_done = await self._delete(hosted, spares)
+            await self._backfill_index(hosted)
+            is_done = await self._delete_expired(hosted, spares)
         except DAMAGE as error:
             hosted.found_damage(error)
             return False
         return not is_done or not (hosted.partition.expiry is None or hosted.partition.expiry.is_whole)
 
-    async def _make_whole(self, hosted: HostedReplica) -> None:
+    async def _backfill_index(self, hosted: HostedReplica) -> None:
+        """Propose up to `STEPS_MAX` steps of the expiry index's backfill, and wait for each to be applied."""
         for _ in range(STEPS_MAX):
             expiry = hosted.partition.expiry
             if expiry is None or expiry.is_whole or not hosted.owns_keys:
                 return
             if not self._is_verified(hosted, expiry.generation):
-                await asyncio.sleep(STEP_WAIT_SECONDS)
+                await asyncio.sleep(STEP_POLL_INTERVAL_S)
                 continue
             position = hosted.propose(expiry.next_step(hosted.store))
             while hosted.owns_keys and hosted.partition.applied.position < position:
-                await asyncio.sleep(STEP_WAIT_SECONDS)
+                await asyncio.sleep(STEP_POLL_INTERVAL_S)
                 hosted.applying.flush()
 
     def _is_verified(self, hosted: HostedReplica, generation: int) -> bool:
-        """Take a step in verifying the store, once a term. An item that it hid from the backfill would never expire."""
+        """Take one step in verifying the store, and return whether it has passed.
+
+        An item that a damaged store hid from the backfill would never expire. So the store is verified once for each
+        term of leadership and each generation of the index.
+        """
         term = hosted.replica.epoch, generation
-        known, verification = self._verifications.get(hosted.partition_id, (None, None))
-        if known != term:
+        checked_term, verification = self._verifications.get(hosted.partition_id, (None, None))
+        if checked_term != term:
             verification = Verification(hosted.store)
         has_passed = verification is None or verification.step()
         self._verifications[hosted.partition_id] = term, None if has_passed else verification
         return has_passed
 
-    async def _delete(self, hosted: HostedReplica, spares: bool) -> bool:
-        """A client can read back an item that it wrote already expired, as in DynamoDB: one sweep spares it."""
+    async def _delete_expired(self, hosted: HostedReplica, spares: bool) -> bool:
+        """Propose the deletes of expired items, in batches. Return whether the sweep reached the last of them."""
         now, after = int(self._clock.wall()), b""
         spared_before = self._spared.pop(hosted.partition_id, set())
         for _ in range(0, SWEEP_ROWS_MAX, BATCH_ROWS):
@@ -93,14 +106,15 @@ class TimeToLive:
             if not rows:
                 return True
             keys = row_keys(rows)
-            spared = {key for key in keys if spares and key not in spared_before and self._just_written(hosted, key)}
+            spared = {key for key in keys if spares and key not in spared_before and self._is_fresh(hosted, key)}
             self._spared.setdefault(hosted.partition_id, set()).update(spared)
             _expire(hosted, [key for key in keys if key not in spared], int(self._clock.wall() * 1000))
             after = rows[-1]
             await asyncio.sleep(0)
         return False
 
-    def _just_written(self, hosted: HostedReplica, key: bytes) -> bool:
+    def _is_fresh(self, hosted: HostedReplica, key: bytes) -> bool:
+        """Return whether the item was written within the last sweep interval."""
         stored = hosted.store.get(key)
         if stored is None:
             return False
@@ -108,7 +122,7 @@ class TimeToLive:
 
 
 def _expire(hosted: HostedReplica, keys: list[bytes], wall_ms: int) -> None:
-    """Delete the expired items among these row keys. Raises CorruptItem."""
+    """Propose a delete for each of these items that is still expired and not locked. Raises CorruptItem."""
     try:
         for key in keys:
             position = hosted.next_position

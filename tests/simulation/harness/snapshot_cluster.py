@@ -16,7 +16,7 @@ from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.keeper import CHECK_SECONDS, IDLE_CHECKS
+from trizone.storagenode.snapshots.keeper import CHECK_INTERVAL_S, IDLE_CHECKS
 from trizone.storagenode.storage.store import SCHEMA
 
 TABLE = "items"
@@ -98,7 +98,7 @@ class SnapshotCluster:
 
     async def rest(self) -> None:
         """Let so much time pass that what was written may be trimmed."""
-        await asyncio.sleep(CHECK_SECONDS * (IDLE_CHECKS + 2) + SMALL["log_keep_seconds"])
+        await asyncio.sleep(CHECK_INTERVAL_S * (IDLE_CHECKS + 2) + SMALL["log_keep_seconds"])
 
     async def settle(self, seconds: float = SETTLE_SECONDS) -> None:
         """Wait until every partition is led and its replicas have applied the same."""

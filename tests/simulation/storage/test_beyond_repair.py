@@ -18,7 +18,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.replication.effects import Effects
 from trizone.router.transactions.coordinator import finish
 from trizone.storagenode.replicas.health import WHOLE, Damage, HealthState, ReplicaHealth
-from trizone.storagenode.upkeep.repair import AGAIN_SECONDS_MAX
+from trizone.storagenode.upkeep.repair import RETRY_INTERVAL_MAX_S
 
 HOPELESS = ReplicaHealth(HealthState.STRANDED, frozenset([Damage.STORE]))
 KEYS = [{"id": {"S": str(number)}} for number in range(8)]
@@ -97,7 +97,7 @@ def test_a_leader_whose_hand_overs_all_failed_tries_again():
             node.upkeep.repairs.damaged(hosted, Damage.DIVERGED, "rows are lost")
             await asyncio.sleep(20)
             assert hosted.health.state is HealthState.STRANDED
-        assert await world.cluster.until(lambda: not hosted.health.is_damaged, AGAIN_SECONDS_MAX, step=1)
+        assert await world.cluster.until(lambda: not hosted.health.is_damaged, RETRY_INTERVAL_MAX_S, step=1)
         await world.settle()
         world.check()
         await world.check_items()

@@ -11,7 +11,7 @@ import pytest
 
 from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import TABLE, run
-from trizone.storagenode.snapshots.keeper import COMPACT_SECONDS, RETRY_SECONDS
+from trizone.storagenode.snapshots.keeper import COMPACT_INTERVAL_S, RETRY_INTERVAL_S
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 
@@ -30,8 +30,8 @@ def test_a_store_that_deletes_emptied_shrinks_although_its_log_hardly_grew(monke
         for key in list(world.acknowledged)[5:]:
             await world.client.call("DeleteItem", {"TableName": TABLE, "Key": {"id": {"S": key}}})
             del world.acknowledged[key]
-        assert await world.cluster.until(lambda: largest_file() < full / 3, 2 * COMPACT_SECONDS, step=0.5)
-        await asyncio.sleep(2 * COMPACT_SECONDS)
+        assert await world.cluster.until(lambda: largest_file() < full / 3, 2 * COMPACT_INTERVAL_S, step=0.5)
+        await asyncio.sleep(2 * COMPACT_INTERVAL_S)
         assert [member.node.snapshots.copier.compacted for member in world.cluster.nodes] == [1, 1, 1]
         world.check()
         await world.check_items()
@@ -55,15 +55,15 @@ def test_a_failing_compaction_waits_ever_longer_and_delays_no_snapshot(monkeypat
             patch.setattr(copier, "take", take)
             patch.setattr("trizone.storagenode.snapshots.keeper.is_wasteful", lambda store: store is hosted.store)
             await world.write(1)
-            assert await world.cluster.until(lambda: len(tries) == 3, 5 * RETRY_SECONDS, step=0.5)
-            assert tries[1] - tries[0] >= RETRY_SECONDS
-            assert tries[2] - tries[1] >= 2 * RETRY_SECONDS
-            patch.setattr("trizone.storagenode.snapshots.keeper.outgrown", lambda each, *_: is_due(each))
+            assert await world.cluster.until(lambda: len(tries) == 3, 5 * RETRY_INTERVAL_S, step=0.5)
+            assert tries[1] - tries[0] >= RETRY_INTERVAL_S
+            assert tries[2] - tries[1] >= 2 * RETRY_INTERVAL_S
+            patch.setattr("trizone.storagenode.snapshots.keeper.log_outgrew_store", lambda each, *_: is_due(each))
 
             def is_due(each):
                 return each is hosted and len(tries) == 3
 
-            assert await world.cluster.until(lambda: len(tries) == 4, RETRY_SECONDS / 3, step=0.5)
+            assert await world.cluster.until(lambda: len(tries) == 4, RETRY_INTERVAL_S / 3, step=0.5)
 
     run(1, story, snapshot_log_bytes=64 << 20)
 

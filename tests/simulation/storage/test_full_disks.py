@@ -20,7 +20,7 @@ from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import RETRY_SECONDS, Installer
+from trizone.storagenode.snapshots.installer import RETRY_INTERVAL_S, Installer
 from trizone.storagenode.storage.snapshot_manifest import encode_manifest
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 
@@ -511,7 +511,7 @@ async def test_a_repair_waits_for_space_rather_than_delete_a_snapshot_that_may_b
 @simulated()
 async def test_a_repair_that_needs_the_space_of_its_useless_snapshot_succeeds_at_the_first_attempt(made):
     member, _ = await damaged_with_room_for(made, 1.2, diverge)
-    assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, RETRY_SECONDS)
+    assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, RETRY_INTERVAL_S)
 
 
 @simulated(partitions=2)

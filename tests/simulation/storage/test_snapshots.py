@@ -137,7 +137,7 @@ def test_a_damaged_snapshot_is_found_and_the_state_comes_from_the_leader() -> No
     ("owner", "step", "error"),
     [
         (Installer, "_begin", OSError(errno.ENOSPC, "no space")),
-        (Installer, "_take", OSError(errno.EDQUOT, "quota")),
+        (Installer, "_store_chunk", OSError(errno.EDQUOT, "quota")),
         (SnapshotCopier, "restore", OSError(errno.EIO, "I/O error")),
         (SnapshotCopier, "restore", SnapshotCorrupt(SimpleNamespace(name="new"), 0)),
         (SnapshotCopier, "restore", RowsDamaged("a row is damaged")),
@@ -165,7 +165,7 @@ def test_an_idle_partition_retries_a_failed_installation_less_and_less_often(mon
 
 
 def test_a_repair_does_not_wait_for_retries_with_a_leader_whose_rows_are_damaged(monkeypatch):
-    real, failures = Installer._restored, []
+    real, failures = Installer._build_store, []
 
     async def story(made: SnapshotCluster) -> None:
         async def damaged_at_the_leader(installer, hosted, snapshot):
@@ -174,7 +174,7 @@ def test_a_repair_does_not_wait_for_retries_with_a_leader_whose_rows_are_damaged
                 raise RowsDamaged("a row is damaged")
             return await real(installer, hosted, snapshot)
 
-        monkeypatch.setattr(Installer, "_restored", damaged_at_the_leader)
+        monkeypatch.setattr(Installer, "_build_store", damaged_at_the_leader)
         away = await restart_without_state(made)
         assert await made.cluster.until(lambda: len(failures) == 4, 60, step=1)
         hosted = replica(made, away)
@@ -236,7 +236,7 @@ def test_a_fetch_that_gets_nothing_makes_way_for_other_partitions(monkeypatch):
 
 
 def test_a_download_resumes_after_many_unanswered_calls(monkeypatch):
-    real, chunks = Installer._call, []
+    real, chunks = Installer._request_chunk, []
 
     async def interrupted(installer, hosted, incoming, chunk):
         chunks.append(chunk)
@@ -254,12 +254,12 @@ def test_a_download_resumes_after_many_unanswered_calls(monkeypatch):
         assert chunks == sorted(chunks)
 
     monkeypatch.setattr("trizone.storagenode.snapshots.installer.FETCHES_MAX", 1)
-    monkeypatch.setattr(Installer, "_call", interrupted)
+    monkeypatch.setattr(Installer, "_request_chunk", interrupted)
     run(5, story)
 
 
 def test_a_repair_keeps_a_snapshot_that_was_installed_while_it_waited(monkeypatch):
-    real = Installer._restored
+    real = Installer._build_store
 
     async def damaged_meanwhile(installer, hosted, snapshot):
         hosted.events.damaged(hosted, Damage.STORE, "a bit flipped")
@@ -272,7 +272,7 @@ def test_a_repair_keeps_a_snapshot_that_was_installed_while_it_waited(monkeypatc
         assert any(name.endswith(".data") for name in member.disk.list("data/snapshots"))
         await made.check_items()
 
-    monkeypatch.setattr(Installer, "_restored", damaged_meanwhile)
+    monkeypatch.setattr(Installer, "_build_store", damaged_meanwhile)
     run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
 
 

@@ -307,7 +307,7 @@ def test_a_replica_that_gets_its_state_elsewhere_takes_no_snapshot_until_its_fet
             return reply
 
         transfer.wire.fault = derived
-        await transfer.target.installer._work(hosted)
+        await transfer.target.installer._attempt_and_back_off(hosted)
         assert [*may_take, has_state(hosted)] == [False, True]
 
     run(story)
