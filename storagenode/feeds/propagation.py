@@ -1,5 +1,9 @@
 """Propagates changes from the partitions that this node leads to their global indexes.
 
+A global index is stored as a table of its own. `reader_loop` reads a partition's change rows (each an item before and
+after a write) and hands them to one `IndexSender` per index, which sends the resulting rows to the index's partitions.
+A new index is backfilled by *touches*: log entries that name existing items, to be sent like changes.
+
 `index_feed` decides the order and explains why a leader change loses and duplicates nothing. Changes that arrive during
 a request are batched into the next one.
 """
@@ -36,11 +40,11 @@ TOUCHED_ROWS, TOUCHED_BYTES = 128, 1 << 20
 FILL_WAITING_ROWS_MAX = 1_000
 """The backfill pauses while more rows than this are queued, to leave room for writes."""
 CHECKPOINT_ITEMS = 32
-"""An early checkpoint spares the followers the change rows that it passes."""
+"""Checkpoints are this frequent because a follower need not store a change that it applies with its checkpoint."""
 
 
 class IndexLag(NamedTuple):
-    """How far an index is behind one partition of its table."""
+    """How far an index is behind one partition of its table: the age and the number of the waiting rows."""
 
     partition: int
     table_name: str
@@ -50,14 +54,14 @@ class IndexLag(NamedTuple):
 
 
 class _SharedImages:
-    """Decodes the items of a slice once for all indexes."""
+    """A cache of the last decoded slice of change rows, so that several indexes decode its items only once."""
 
     def __init__(self) -> None:
         self._slice: ChangeSlice | None = None
         self._rows: list[tuple[int, Images | Touch]] = []
 
     def of(self, changes: ChangeSlice) -> list[tuple[int, Images | Touch]]:
-        """The slice's rows, decoded. Raises CorruptItem."""
+        """Return the slice's rows, decoded, each with its log position. Raises CorruptItem."""
         if changes is not self._slice:
             self._rows = [(at, row if isinstance(row, Touch) else images_of(row)) for at, row in changes.rows]
             self._slice = changes
@@ -65,7 +69,7 @@ class _SharedImages:
 
 
 class IndexSender(Feed):
-    """Sends the changes of one partition to one global index."""
+    """Sends the changes of one partition to one global index, for one term of leadership. See `Feed`."""
 
     def __init__(
         self,
@@ -85,9 +89,9 @@ class IndexSender(Feed):
         self._table_name = schema.name
         index = next(each for each in schema.derived_indexes if each.table == self.index_table)
         self._queue = IndexFeed(schema, index, reader.position)
-        self._partitions: Sequence[Partition] = ()
+        self._partitions: Sequence[Partition] = ()  # the index's partitions, for which the queue is routed
         self._waits = IndexWaits()
-        self._began_at = hosted.partition.applied.position
+        self._began_at = hosted.partition.applied.position  # the log position at which this sender took over
 
     @property
     def confirmed(self) -> int:
@@ -95,16 +99,17 @@ class IndexSender(Feed):
         return self._queue.cursor
 
     def wants(self) -> int | None:
-        """Reads while the queue has room and the index's partitions are known."""
+        """Return the position after which to read, or None if the queue is full or the index has no partitions."""
         if self._queue.is_full or not self._requests.topology.partitions_of(self.index_table):
             return None
         return self._queue.read_to
 
     def take(self, changes: ChangeSlice) -> None:
-        """Queue the index rows that follow from the changes: none if an item is damaged."""
+        """Queue the index rows that follow from the changes. Raises CorruptItem, and then queues none."""
         self._follow_splits()
         rows = self._images.of(changes)
-        touched = {position: self._touched(row) for position, row in rows if isinstance(row, Touch)}
+        # Read every item first, so that a damaged one raises before anything is queued.
+        touched = {position: self._touched_items(row) for position, row in rows if isinstance(row, Touch)}
         for position, row in rows:
             if isinstance(row, Touch):
                 for key, stored in touched[position]:
@@ -114,7 +119,7 @@ class IndexSender(Feed):
         self._queue.read_to = changes.through
 
     def fill_step(self, fill: Fill) -> bytes | None:
-        """Backfills once the previous step is read and the queue is short."""
+        """Return the next backfill entry, or None until the previous one is read and the queue is short."""
         if self._queue.read_to < fill.position or self._queue.waiting_rows > FILL_WAITING_ROWS_MAX:
             return None
         return _next_touch(self.hosted.store, self.index_table, fill.through)
@@ -127,20 +132,23 @@ class IndexSender(Feed):
         self._waits.check(self._queue)
 
     def wait(self, wait: storage_pb2.IndexWait, responder: Responder) -> None:
-        """Reply when the index has the partition's writes."""
+        """Reply once the index has the partition's writes up to `wait.position`, or after `wait.wait_ms`.
+
+        Position 0 stands for all applied writes. Routers ask for this before they read the index.
+        """
         # The previous leader's cursor may have passed a change whose replacement only this leader delivers.
         position = max(wait.position or self.hosted.partition.applied.position, self._began_at)
         self._waits.add(position, wait.wait_ms / 1000, responder)
         self._loop.wake(self.hosted)
 
     def lag(self, now_ms: float) -> IndexLag:
-        """How far the index is behind."""
+        """Return how far the index is behind."""
         queue = self._queue
         seconds = max(0.0, now_ms - queue.waiting_since_ms) / 1000 if queue.waiting_since_ms else 0.0
         return IndexLag(self.hosted.partition_id, self._table_name, queue.index.name, seconds, queue.waiting_rows)
 
-    def _touched(self, touch: Touch) -> list[tuple[bytes, bytes]]:
-        """The items of a backfill step of this index. Raises CorruptItem."""
+    def _touched_items(self, touch: Touch) -> list[tuple[bytes, bytes]]:
+        """Return the row keys and stored bytes of a touch's items; none for another index's. Raises CorruptItem."""
         keys = touch.keys if touch.index_table == self.index_table else ()
         items = [(key, stored) for key in keys if (stored := self.hosted.store.get(key)) is not None]
         for key, stored in items:
@@ -148,12 +156,14 @@ class IndexSender(Feed):
         return items
 
     def _follow_splits(self) -> None:
+        """Route the queued rows again if the index's partitions have changed."""
         partitions = self._requests.topology.partitions_of(self.index_table)
         if partitions and partitions is not self._partitions:
             self._partitions = partitions
             self._queue.reroute({each.id for each in partitions}, self._route)
 
     def _route(self, key: bytes) -> int:
+        """Return the id of the index partition that owns this row key."""
         return self._requests.topology.partition_for(self.index_table, key).id
 
     def _send(self, batch: FedBatch) -> None:
@@ -164,14 +174,14 @@ class IndexSender(Feed):
         write = storage_pb2.IndexWrite(source=self.hosted.partition_id, position=batch.position)
         add = write.rows.add
         for row in batch.rows:
-            sent = add()  # filled in place: the constructor would copy the row twice more
-            sent.key, sent.stored, sent.position = row.key, row.stored, row.position
+            wire_row = add()  # filled in place: the constructor would copy the row twice more
+            wire_row.key, wire_row.stored, wire_row.position = row.key, row.stored, row.position
         call = Call(table, batch.rows[0].key, write, partition=batch.destination)
-        self._requests.submit(call, partial(self._answered, batch))
+        self._requests.submit(call, partial(self._on_reply, batch))
 
-    def _answered(self, batch: FedBatch, result: storage_pb2.Reply | ApiError) -> None:
+    def _on_reply(self, batch: FedBatch, result: storage_pb2.Reply | ApiError) -> None:
         self._follow_splits()
-        if not self._queue.awaits(batch):
+        if not self._queue.awaits(batch):  # a split has queued its rows again
             self._loop.wake(self.hosted)
         elif isinstance(result, ApiError) or not result.HasField("write"):
             self._failed(batch)
@@ -180,43 +190,44 @@ class IndexSender(Feed):
             self._loop.wake(self.hosted)
 
     def _failed(self, batch: FedBatch) -> None:
+        """Have the batch sent again after a pause."""
         self._queue.failed(batch)
         self._loop.wake_later(self.hosted)
 
 
 class Propagation:
-    """The global indexes of all partitions that this node leads."""
+    """Registers the senders of global indexes with the reader loop, and answers the node's questions about them."""
 
     def __init__(self, loop: ReaderLoop, clock: Clock, requests: RequestExecutor) -> None:
         self._loop = loop
         self._clock = clock
-        self.sent = loop.sent
+        self.sent = loop.sent  # backfill progress, for the reports to auto-admin
         sender = partial(IndexSender, loop, requests, _SharedImages())
         loop.register(INDEX, Consumer(sender, checkpoint_items=CHECKPOINT_ITEMS))
 
     def await_index(self, hosted: HostedReplica, wait: storage_pb2.IndexWait, responder: Responder) -> None:
-        """Reply when the index has the partition's writes. The replica leads and has applied all that it answered."""
+        """Reply once the index has the partition's writes. The replica must have applied all that it answered."""
         name = index_reader(wait.index_table)
         if isinstance(sender := self._loop.feed(hosted, name), IndexSender):
             sender.wait(wait, responder)
-        elif name in hosted.partition.readers.positions:
+        elif name in hosted.partition.readers.positions:  # the index exists, but this replica does not feed it
             responder.refuse(hosted.not_serving())
         else:  # the index was deleted
             responder.statistics(storage_pb2.StatisticsReply())
 
     def filled(self, hosted: HostedReplica) -> frozenset[int]:
-        """The global indexes, by their tables, that hold all of this partition, as far as its leader knows."""
+        """Return the table ids of the indexes whose backfill from this partition is complete; none on a follower."""
         feeds = self._loop.feeds(hosted)
         return frozenset(feed.index_table for feed in feeds if isinstance(feed, IndexSender) and feed.filled)
 
     def lags(self) -> list[IndexLag]:
-        """How far each index is behind, for every partition led here."""
+        """Return how far each index is behind, for every partition led here."""
         now_ms = self._clock.wall() * 1000
         return [feed.lag(now_ms) for feed in self._loop.feeds() if isinstance(feed, IndexSender)]
 
 
-def _next_touch(store: Store, index: int, through: bytes) -> bytes:
-    """The entry that touches the items that follow `through`."""
+def _next_touch(store: Store, index_table: int, through: bytes) -> bytes:
+    """Return the backfill entry for the next items after row key `through`, or from the start if that is empty."""
     start = next_key(through) if through else b""
     keys, size, done = [], 0, True
     with closing(store.scan(start, b"")) as rows:
@@ -226,4 +237,4 @@ def _next_touch(store: Store, index: int, through: bytes) -> bytes:
             if len(keys) >= TOUCHED_ROWS or size >= TOUCHED_BYTES:
                 done = False
                 break
-    return encode_touch(index, keys, keys[-1] if keys else through, done=done)
+    return encode_touch(index_table, keys, keys[-1] if keys else through, done=done)

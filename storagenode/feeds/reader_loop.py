@@ -1,9 +1,14 @@
-"""The one loop that drives every reader of change rows on the partitions that this node leads.
+"""Drives every reader of change rows on the partitions that this node leads.
 
-It reads, backfills, sends, checkpoints and enforces retention. An applied entry, a reply or a role change wakes a
+A change row holds an item before and after a write. A *reader* is a named position in those rows, for a global index, a
+stream, another region or the archive, and is part of the partition's replicated state. On the leader, each reader has a
+`Feed` that delivers its changes. A *checkpoint* is a log entry that advances the readers' positions.
+
+The loop reads, backfills, sends, checkpoints and enforces retention. An applied entry, a reply or a role change wakes a
 partition. Delivery is at least once: a new leader resumes at the last checkpoint, and destinations ignore duplicates.
 
-After a split a reader finishes the sealed parent before it starts on a child, which keeps each item's changes in order.
+After a split, a reader finishes the sealed parent before it starts on a child, which keeps each item's changes in
+order. `readers.span` gives the positions at which a partition began as a child and was sealed, or 0.
 """
 
 from __future__ import annotations
@@ -28,20 +33,22 @@ from trizone.storagenode.state.changes.slices import has_change, read_changes
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage.errors import DAMAGE
 
-TICK_SECONDS: Final = 5.0
-TURN_SECONDS, TURN_PARTITIONS = 0.002, 16
-"""The requests of one turn share a message, and their entries a flush."""
-PAUSE_SECONDS: Final = 0.1
+TICK_INTERVAL_S: Final = 5.0
+"""How often every partition's progress is checkpointed, however little there is."""
+TURN_MAX_S, TURN_PARTITIONS = 0.002, 16
+"""A turn advances partitions up to these limits without yielding, so their requests share a message and a flush."""
+RETRY_INTERVAL_S: Final = 0.1
 """Delay before retrying a failed request or rereading damaged rows."""
-BUSY_FILL_SECONDS: Final = 0.05
+BUSY_FILL_INTERVAL_S: Final = 0.05
 """The least time between two backfill steps of a busy node, over all its partitions."""
 CHECKS_PER_RETENTION: Final = 10
-CHECK_SECONDS_MAX: Final = 60.0
+EXPIRY_INTERVAL_MAX_S: Final = 60.0
+"""Old changes are expired `CHECKS_PER_RETENTION` times in the shortest retention, and at least this often."""
 
 
 @dataclass(slots=True, eq=False)
 class _OpenReader:
-    """A feed and the loop's record of it."""
+    """A reader on the leader: its feed, and the loop's record of its checkpoints and backfill."""
 
     feed: Feed
     consumer: Consumer
@@ -52,22 +59,27 @@ class _OpenReader:
     """The position of the last backfill entry proposed."""
     backfill: Backfill | None = None
     filled: bool = False
+    """Whether the loop has noticed the end of the backfill."""
     parent: ParentWait | None = None
     """Set until the reader has finished the parent partition."""
 
 
 @dataclass(slots=True, eq=False)
 class _LedPartition:
-    """A partition in one term of this node's leadership. `readers` matches the applied `state`."""
+    """A partition in one term of this node's leadership. `readers` has one entry per reader in the applied `state`."""
 
     epoch: int
     state: ChangeReaders = field(default_factory=lambda: NO_READERS)
     readers: dict[bytes, _OpenReader] = field(default_factory=dict)
     checkpoint_entry: int = 0
+    """The position of the last checkpoint entry proposed."""
 
 
 class ReaderLoop:
-    """All readers of a node. `report` asks for an early report to auto-admin. Backfills yield while `is_busy`."""
+    """Schedules and runs the feeds of all partitions that a node leads.
+
+    `report` asks for an early report to auto-admin, when a backfill ends. Backfills slow down while `is_busy`.
+    """
 
     def __init__(
         self,
@@ -78,41 +90,41 @@ class ReaderLoop:
         is_busy: Callable[[], bool] = lambda: False,
     ) -> None:
         self._is_busy = is_busy
-        self._filled_at = -inf
+        self._last_fill_step_at = -inf
         self._clock = clock
         self._replicas = replicas
         self._requests = requests
         self._report = report
         self._consumers: dict[str, Consumer] = {}
         self._led: dict[HostedReplica, _LedPartition] = {}
-        self._woken: dict[HostedReplica, None] = {}
-        self._paused: dict[HostedReplica, None] = {}
+        self._woken: dict[HostedReplica, None] = {}  # an ordered set of the partitions to advance
+        self._paused: dict[HostedReplica, None] = {}  # those to wake after `RETRY_INTERVAL_S`
         self._any_woken = asyncio.Event()
         self._any_paused = asyncio.Event()
 
     def register(self, kind: str, consumer: Consumer) -> None:
-        """Serve the readers of this kind. Call it before `run`."""
+        """Set the consumer that opens feeds for readers of this kind. Call it before `run`."""
         self._consumers[kind] = consumer
 
     def feed(self, hosted: HostedReplica, name: bytes) -> Feed | None:
-        """A reader's feed; None if the reader does not exist or this replica does not lead."""
+        """Return a reader's feed, or None if the reader does not exist or this replica does not lead."""
         led = self._open(hosted)
         return led.readers[name].feed if led is not None and name in led.readers else None
 
     def feeds(self, hosted: HostedReplica | None = None) -> list[Feed]:
-        """The open feeds of one partition, or of all."""
+        """Return the open feeds of one partition, or of all."""
         partitions = self._led.values() if hosted is None else [self._led.get(hosted)]
         return [each.feed for led in partitions if led is not None for each in led.readers.values()]
 
     def sent(self, hosted: HostedReplica) -> dict[bytes, bytes]:
-        """The last key that each backfill of this term has sent, by reader."""
+        """Return the last key that each backfill of this term has sent, by the reader's name."""
         readers = self._led[hosted].readers if hosted in self._led else {}
         return {name: each.backfill.through for name, each in readers.items() if each.backfill is not None}
 
     # --- scheduling ---
 
     def wake(self, hosted: HostedReplica) -> None:
-        """Schedule the partition."""
+        """Schedule a call of `advance` for the partition."""
         self._woken[hosted] = None
         self._any_woken.set()
 
@@ -122,7 +134,7 @@ class ReaderLoop:
         self._any_paused.set()
 
     def wake_led(self, replicas: Iterable[HostedReplica]) -> None:
-        """Schedule those with readers here, because the partitions of their table or its indexes have changed."""
+        """Wake those replicas that have open feeds, because their table's or indexes' partitions have changed."""
         for hosted in replicas:
             if hosted in self._led:
                 self.wake(hosted)
@@ -130,18 +142,20 @@ class ReaderLoop:
     async def run(self) -> None:
         """Drive the readers until cancelled."""
         retention = min(consumer.retention for consumer in self._consumers.values())
+        expiry_interval_s = min(EXPIRY_INTERVAL_MAX_S, retention / CHECKS_PER_RETENTION)
         async with asyncio.TaskGroup() as group:
             group.create_task(self._run_woken())
             group.create_task(self._run_paused())
-            group.create_task(self._run_every(TICK_SECONDS, self.tick))
-            group.create_task(self._run_every(min(CHECK_SECONDS_MAX, retention / CHECKS_PER_RETENTION), self.expire))
+            group.create_task(self._run_every(TICK_INTERVAL_S, self.tick))
+            group.create_task(self._run_every(expiry_interval_s, self.expire))
 
     async def _run_woken(self) -> None:
+        """Advance the woken partitions, and yield to the event loop after each turn."""
         while await self._any_woken.wait():
             self._any_woken.clear()
             woken, self._woken = deque(self._woken), {}
             while woken:
-                turn_ends = self._clock.boottime() + TURN_SECONDS
+                turn_ends = self._clock.boottime() + TURN_MAX_S
                 for _ in range(min(len(woken), TURN_PARTITIONS)):
                     with self._reporting_damage(hosted := woken.popleft()):
                         self.advance(hosted)
@@ -151,13 +165,14 @@ class ReaderLoop:
 
     async def _run_paused(self) -> None:
         while await self._any_paused.wait():
-            await asyncio.sleep(PAUSE_SECONDS)
+            await asyncio.sleep(RETRY_INTERVAL_S)
             self._any_paused.clear()
             paused, self._paused = self._paused, {}
             for hosted in paused:
                 self.wake(hosted)
 
     async def _run_every(self, seconds: float, visit: Callable[[HostedReplica], None]) -> None:
+        """Call `visit` at this interval for each partition that has open feeds or should have them."""
         while True:
             await asyncio.sleep(seconds)
             leaders = [hosted for hosted in self._replicas() if hosted.partition.readers and hosted.serving]
@@ -168,7 +183,7 @@ class ReaderLoop:
 
     @contextmanager
     def _reporting_damage(self, hosted: HostedReplica) -> Iterator[None]:
-        """Have a damaged replica repaired, and try again. Readers never skip a row."""
+        """Catch damage, report it for repair, and wake the partition again later. Readers never skip a row."""
         try:
             yield
         except DAMAGE as error:
@@ -178,7 +193,10 @@ class ReaderLoop:
     # --- one partition ---
 
     def advance(self, hosted: HostedReplica) -> bool:
-        """Take one step for each reader. Returns whether more can be read now; the partition is then scheduled."""
+        """Read, backfill, send and checkpoint once for each of the partition's readers.
+
+        Returns whether more can be read now; the partition is then scheduled again.
+        """
         led = self._open(hosted)
         if led is None:
             return False
@@ -186,10 +204,10 @@ class ReaderLoop:
         for each in led.readers.values():
             if each.parent is None:
                 self._fill(hosted, each)
-            else:
+            else:  # keep polling the parent
                 self.wake_later(hosted)
             each.feed.send()
-        if any(map(self._checkpoint_due, led.readers.values())):
+        if any(map(self._is_checkpoint_due, led.readers.values())):
             self._checkpoint(hosted, led)
         if more:
             self.wake(hosted)
@@ -202,7 +220,7 @@ class ReaderLoop:
             self.wake(hosted)
 
     def expire(self, hosted: HostedReplica) -> None:
-        """Give up the changes that are older than their reader's retention."""
+        """Propose to drop the changes that are older than their reader's retention."""
         led = self._open(hosted)
         for each in led.readers.values() if led is not None else ():
             before_ms = int(max(-1, (self._clock.wall() - each.consumer.retention) * 1000))  # the retention may be inf
@@ -211,31 +229,32 @@ class ReaderLoop:
                     hosted.propose(entry)
 
     def _open(self, hosted: HostedReplica) -> _LedPartition | None:
-        """Open and close feeds to match the replica's role and applied state. None if it has none to run."""
+        """Open and close feeds to match the replica's role and applied state. Return None if it has none to run."""
         led, state = self._led.get(hosted), hosted.partition.readers
-        runs = hosted.serving and not hosted.dropped and bool(state)
-        if led is not None and (not runs or led.epoch != hosted.replica.epoch):
-            self._match(hosted, self._led.pop(hosted), NO_READERS)
+        should_run = hosted.serving and not hosted.dropped and bool(state)
+        if led is not None and (not should_run or led.epoch != hosted.replica.epoch):
+            self._sync_readers(hosted, self._led.pop(hosted), NO_READERS)
             led = None
-        if not runs:
+        if not should_run:
             return None
         if led is None:
             led = self._led[hosted] = _LedPartition(hosted.replica.epoch)
         if led.state is not state:
-            self._match(hosted, led, state)
+            self._sync_readers(hosted, led, state)
         return led
 
-    def _match(self, hosted: HostedReplica, led: _LedPartition, state: ChangeReaders) -> None:
-        before, led.readers, led.state = led.readers, {}, state
+    def _sync_readers(self, hosted: HostedReplica, led: _LedPartition, state: ChangeReaders) -> None:
+        """Give each reader in `state` a feed, keeping those that exist, and close the feeds of removed readers."""
+        previous, led.readers, led.state = led.readers, {}, state
         for reader in state.all:
             consumer = self._consumers[reader.kind]
-            each = before.pop(reader.name, None) or _OpenReader(consumer.open(hosted, reader), consumer)
+            each = previous.pop(reader.name, None) or _OpenReader(consumer.open(hosted, reader), consumer)
             each.feed.reader, led.readers[reader.name] = reader, each
-            if reader.position >= state.span.start:
+            if reader.position >= state.span.start:  # there is no parent, or the reader has finished it
                 each.parent = None
             elif each.parent is None:
                 each.parent = ParentWait(each.feed, self._requests, self._clock, partial(self.wake, hosted))
-        for each in before.values():
+        for each in previous.values():
             each.feed.close()
 
     def _read(self, hosted: HostedReplica, led: _LedPartition) -> bool:
@@ -254,50 +273,59 @@ class ReaderLoop:
                 more = more or changes.more
         return more
 
-    def _fill(self, hosted: HostedReplica, each: _OpenReader) -> None:
-        fill = each.feed.reader.fill
-        if fill is None or each.filled or hosted.partition.readers.span.end:
+    def _fill(self, hosted: HostedReplica, reader: _OpenReader) -> None:
+        """Advance the reader's backfill by one step, once the previous one is applied, or report that it has ended."""
+        fill = reader.feed.reader.fill
+        if fill is None or reader.filled or hosted.partition.readers.span.end:  # a sealed partition has an end
             return
-        if each.feed.filled:
-            each.filled = True
+        if reader.feed.filled:
+            reader.filled = True
             if hosted.wanted_schema is None or hosted.wanted_schema.status != "CREATING":  # else no backfill is awaited
                 self._report()
-        elif not fill.done and each.fill_entry <= hosted.partition.applied.position:
+        elif not fill.done and reader.fill_entry <= hosted.partition.applied.position:
             now = self._clock.boottime()
-            each.backfill = backfill = each.backfill or Backfill(each.feed, fill)
-            if now - self._filled_at < BUSY_FILL_SECONDS and self._is_busy():
+            reader.backfill = backfill = reader.backfill or Backfill(reader.feed, fill)
+            if now - self._last_fill_step_at < BUSY_FILL_INTERVAL_S and self._is_busy():
                 self.wake_later(hosted)
             elif (entry := backfill.step(fill)) is not None:
-                self._filled_at, each.fill_entry = now, hosted.propose(entry)
+                self._last_fill_step_at, reader.fill_entry = now, hosted.propose(entry)
             elif backfill.is_verifying:
-                self._filled_at = now
+                self._last_fill_step_at = now
                 self.wake(hosted)
 
-    def _checkpoint_due(self, each: _OpenReader) -> bool:
-        if each.parent is not None or each.feed.hosted.partition.readers.span.end:  # a child waits for this
-            return bool(_progress(each))
-        waited = self._clock.boottime() - each.checkpointed_at
-        is_due = each.items >= each.consumer.checkpoint_items or waited > each.consumer.checkpoint_seconds
-        return is_due and bool(_progress(each))
+    def _is_checkpoint_due(self, reader: _OpenReader) -> bool:
+        """Return whether the reader has progress that should be checkpointed before the next tick.
+
+        Around a split any progress is due at once, because the child's reader waits for it.
+        """
+        if reader.parent is not None or reader.feed.hosted.partition.readers.span.end:
+            return bool(_position_to_checkpoint(reader))
+        waited = self._clock.boottime() - reader.checkpointed_at
+        is_due = reader.items >= reader.consumer.checkpoint_items or waited > reader.consumer.checkpoint_seconds
+        return is_due and bool(_position_to_checkpoint(reader))
 
     def _checkpoint(self, hosted: HostedReplica, led: _LedPartition) -> None:
         """Record the confirmed positions in the partition's log."""
-        if led.checkpoint_entry > hosted.partition.applied.position:
+        if led.checkpoint_entry > hosted.partition.applied.position:  # the previous one is still in flight
             return
         positions = {}
         for name, each in led.readers.items():
-            if position := _progress(each):
+            if position := _position_to_checkpoint(each):
                 positions[name] = position
                 each.checkpointed_at, each.items = self._clock.boottime(), 0
         if positions:
             led.checkpoint_entry = hosted.propose(encode_read(positions))
 
 
-def _progress(each: _OpenReader) -> int:
-    """The position to checkpoint, or 0. It must free a change row or pass a split, so idle partitions write nothing."""
-    feed, span = each.feed, each.feed.hosted.partition.readers.span
-    if each.parent is not None:
-        return span.start if each.parent.is_over() else 0
+def _position_to_checkpoint(reader: _OpenReader) -> int:
+    """Return the position to checkpoint for this reader, or 0 if that would gain nothing.
+
+    A checkpoint must free a change row or pass a split. Otherwise each one would cause the next, and idle partitions
+    would keep writing.
+    """
+    feed, span = reader.feed, reader.feed.hosted.partition.readers.span
+    if reader.parent is not None:
+        return span.start if reader.parent.is_over() else 0
     position, confirmed = feed.reader.position, feed.confirmed
     if confirmed > position and (
         position < span.end <= confirmed or has_change(feed.hosted.store, position, confirmed)

@@ -293,9 +293,8 @@ def has_state(hosted: HostedReplica) -> bool:
     """Return whether the replica has a state to take a snapshot of: one that no fetch or repair is about to replace."""
     replica = hosted.replica
     is_fetching = hosted.fetching or replica.wanted_snapshot is not None
-    return (
-        not (hosted.dropped or replica.log_only or replica.lacks_state or is_fetching) and hosted.health.may_take_snapshots
-    )
+    is_missing = hosted.dropped or replica.log_only or replica.lacks_state
+    return not (is_missing or is_fetching) and hosted.health.may_take_snapshots
 
 
 def _copy_chunk(copy: StoreCopy, writer: SnapshotWriter) -> int:

@@ -72,9 +72,9 @@ def first_needed(
     return needed
 
 
-def log_outgrew_store(hosted: HostedReplica, logged_bytes: int, min_bytes: int) -> bool:
-    """Return whether the bytes logged since the last snapshot exceed both `min_bytes` and the size of the store."""
-    return logged_bytes > min_bytes and hosted.partition.applied.position > 0 and logged_bytes > hosted.store.space().live
+def log_outgrew_store(hosted: HostedReplica, logged: int, min_bytes: int) -> bool:
+    """Return whether the bytes `logged` since the last snapshot exceed both `min_bytes` and the size of the store."""
+    return logged > min_bytes and hosted.partition.applied.position > 0 and logged > hosted.store.space().live
 
 
 def pinning(replicas: list[HostedReplica], log: NodeLog) -> list[HostedReplica]:

@@ -1,4 +1,7 @@
-"""Turns committed log entries into one store write batch.
+"""Turns committed log entries into one write batch for the replica's store.
+
+`PartitionMachine.apply` uses it on every replica. The leader has already evaluated each write, so an entry holds the
+item's new bytes. What follows from them is derived here: local index entries, expiry rows, change rows and counts.
 
 The result depends only on the entries and the store, so all replicas compute the same state.
 """
@@ -53,13 +56,17 @@ _AFTER_SEAL: Final = (commands.SchemaCommand, ReadCommand, stream_shards.ShardsC
 
 
 def last_delete(store: StoreRows) -> int:
-    """The applied position of the partition's last delete, 0 if there was none."""
+    """Return the applied position of the partition's last delete, or 0 if there was none."""
     value = store.meta(LAST_DELETE)
     return 0 if value is None else int(_POSITION.unpack(value)[0])
 
 
 class WriteBatchBuilder:
-    """Accumulates the effects of consecutive log entries in `batch`."""
+    """Accumulates the effects of consecutive log entries: call `add` for each, and then `finish`.
+
+    It writes nothing to the store. Its public attributes hold the state after the entries, which the caller adopts once
+    the store has taken the batch.
+    """
 
     def __init__(
         self,
@@ -71,15 +78,15 @@ class WriteBatchBuilder:
         schema: Table | None,
         lineage: Lineage,
     ) -> None:
-        """`schema` and the rest are those of the applied state."""
+        """Start from the applied state, which all arguments describe."""
         before = store.applied()
         self.batch = WriteBatch(before)
-        self.ids: list[int] = []
-        self._positions: list[int] = []  # of each id
-        self.schema: Table | None = None
+        self.ids: list[int] = []  # the operation ids to remember, so that retries are recognised
+        self._positions: list[int] = []  # the log position of each id
+        self.schema: Table | None = None  # set only if an entry of this batch changes the schema
         self.local = local
         self.marks = MarkUpdates(marks, self.batch)
-        self.last_delete = 0
+        self.last_delete = 0  # the position of this batch's last delete, if any
         self.readers = readers
         self.expiry = expiry
         self.lineage = lineage
@@ -88,14 +95,18 @@ class WriteBatchBuilder:
         self._is_global = is_global(schema)
         self._tokens = TokenUpdates(store, self.batch)
         self._store = store
-        self._changes: list[tuple[int, Callable[[], bytes]]] = []  # positions, and what encodes their rows
-        self._last: Entry | None = None
+        self._changes: list[tuple[int, Callable[[], bytes]]] = []  # positions, and lazy encoders of change rows
+        self._last_entry: Entry | None = None
         self._was_sealed = lineage.seal is not None
+        # The running values for `Applied`: the highest stamp, the item count and bytes, and the local indexes' counts.
         self._stamp, self._items, self._size = before.stamp, before.items, before.size
         self._indexes = before.indexes
 
     def add(self, entry: Entry) -> None:
-        """Add one entry. Raises StoreLocked if it needs keys that are not in memory, or names such keys."""
+        """Add the effects of the next entry. Raft's own entries only advance the applied position.
+
+        Raises StoreLocked if the entry needs encryption keys that are not in memory, or names such keys.
+        """
         if entry.kind == NORMAL:
             payload = entry.payload
             if payload[0] == ENCRYPTED:
@@ -105,10 +116,10 @@ class WriteBatchBuilder:
             if takes_effect and (operation_id := self._add_command(command, position)):
                 self.ids.append(operation_id)
                 self._positions.append(position)
-        self._last = entry
+        self._last_entry = entry
 
     def _add_command(self, command: commands.Command, position: int) -> int:
-        """Add a command; its operation id, 0 if there is none to be added."""
+        """Add a command's effects. Return an operation id that the caller has yet to record, or 0."""
         match command:
             case commands.WriteCommand():
                 self._write(command.key, command.stored, command.old_size, position)
@@ -124,14 +135,14 @@ class WriteBatchBuilder:
                 self._add_ids(ids + command.tagged_ids, position)  # in this order, no id outlives its tagged one
                 return 0
             case commands.SchemaCommand():
-                first = self.schema is None and self._store.meta(SCHEMA) is None
+                is_first = self.schema is None and self._store.meta(SCHEMA) is None
                 self.schema = decode_table(command.definition)
                 if self.schema.encryption is not None:
                     self._store.keys.learn(self.schema)
                     self._store.keys.require()
-                    self.batch.encrypts |= first
-                self._set_readers(self.readers.with_schema(self.schema, position, self.batch, first=first))
-                self.expiry = expiries.with_schema(self.expiry, self.schema, position, self.batch, first=first)
+                    self.batch.encrypts |= is_first
+                self._set_readers(self.readers.with_schema(self.schema, position, self.batch, first=is_first))
+                self.expiry = expiries.with_schema(self.expiry, self.schema, position, self.batch, first=is_first)
                 self.local = local_indexes_of(self.schema)
                 self._is_global = is_global(self.schema)
                 self.batch.meta[SCHEMA] = command.definition
@@ -151,7 +162,7 @@ class WriteBatchBuilder:
                 return 0
             case ExpiryCommand():
                 if self.expiry is not None:
-                    self.expiry = self.expiry.apply(command, self.batch, self._before)
+                    self.expiry = self.expiry.apply(command, self.batch, self._current_item)
                 return 0
             case RegionalCommand() | TombstonesCommand() | ClockCommand() | CutOffCommand():
                 self._add_region_command(command, position)
@@ -170,12 +181,12 @@ class WriteBatchBuilder:
                 self.marks.prepare(command.marks)
                 self._add_ids(command.operation_ids, position)
             case CommitsCommand():
-                self._finish(command.attempts, command.stamp, position, commit=True)
+                self._finish_attempts(command.attempts, command.stamp, position, commit=True)
             case PrepareCommand():
                 self.marks.prepare(command.marks)
             case FinishCommand():
                 attempts = dict.fromkeys(command.keys, command.attempt)
-                self._finish(attempts, command.stamp, position, commit=command.commit)
+                self._finish_attempts(attempts, command.stamp, position, commit=command.commit)
 
     def _add_region_command(
         self, command: RegionalCommand | TombstonesCommand | ClockCommand | CutOffCommand, position: int
@@ -190,13 +201,13 @@ class WriteBatchBuilder:
                     save_taken(self.batch, command.source, command.position)
             case TombstonesCommand():
                 for tombstone in command.tombstones:
-                    self._forget(tombstone)
+                    self._delete_tombstone(tombstone)
             case ClockCommand():
                 self._stamp = max(self._stamp, command.stamp)
             case CutOffCommand():
                 self.readers = self.readers.without_region(command.number, self.batch)
 
-    def _forget(self, tombstone: Tombstone) -> None:
+    def _delete_tombstone(self, tombstone: Tombstone) -> None:
         """Delete a tombstone, unless the item has been written or deleted since."""
         key = layout.tombstone_key(tombstone.key)
         stored = self.batch.rows[key] if key in self.batch.rows else self._store.row(key)
@@ -219,28 +230,37 @@ class WriteBatchBuilder:
                     self._changes.append((position, partial(encode_touch, command.index, command.keys)))
 
     def _set_readers(self, readers: ChangeReaders) -> None:
+        """Replace the readers of change rows, and delete the shards of streams that are gone."""
         for label in self.readers.streams.keys() - readers.streams.keys():
             stream_shards.remove_all(label, self._store, self.batch)
         self.readers = readers
 
     def _add_change_rows(self) -> None:
-        """A follower often applies a change together with the checkpoint that passes it. That one needs no row."""
+        """Encode the change rows that some reader has yet to read, and add them to the batch.
+
+        A follower often applies a change together with the checkpoint that passes it. Such a change needs no row.
+        """
         passed, rows = self.readers.passed if self.readers else inf, self.batch.changes
         for position, encode in self._changes:
             if position > passed:
-                rows.append((position, rows[-1][1] + 1 if rows and rows[-1][0] == position else 0, encode()))
+                number_in_entry = rows[-1][1] + 1 if rows and rows[-1][0] == position else 0
+                rows.append((position, number_in_entry, encode()))
         self.batch.passed_changes = len(self._changes) - len(rows)
         self._changes.clear()  # they refer to this builder, and the cycle would keep its items in memory
 
-    def _change_row(self, key: bytes, before: bytes | None, written: bytes, taken: int) -> bytes:
-        return encode_change(key, self._stored(key) if before is None else before, written, taken)
+    def _change_row(self, key: bytes, before: bytes | None, written: bytes, local_stamp: int) -> bytes:
+        """Encode one change row. If `before` is None, the old item is read from the store."""
+        return encode_change(key, self._item_in_store(key) if before is None else before, written, local_stamp)
 
-    def _before(self, key: bytes) -> bytes:
-        """The item's stored bytes including this batch's writes; empty if it does not exist."""
-        return (self.batch.items[key] or b"") if key in self.batch.items else self._stored(key)
+    def _current_item(self, key: bytes) -> bytes:
+        """Return the item's stored bytes including this batch's writes; empty if it does not exist."""
+        return (self.batch.items[key] or b"") if key in self.batch.items else self._item_in_store(key)
 
-    def _stored(self, key: bytes) -> bytes:
-        """Those from before this batch. Raises StoreBroken if they are damaged: nothing may be derived from them."""
+    def _item_in_store(self, key: bytes) -> bytes:
+        """Return the item's stored bytes from before this batch; empty if it did not exist.
+
+        Raises StoreBroken if they are damaged, since nothing may be derived from them.
+        """
         stored = self._store.get(key)
         if stored is None:
             return b""
@@ -250,51 +270,56 @@ class WriteBatchBuilder:
             raise StoreBroken(f"an item that a write replaces is damaged: {error}") from error
         return stored
 
-    def _write(self, key: bytes, written: bytes, old_size: int, position: int, taken: int = 0) -> None:
-        """Add an item's new stored bytes or tombstone. `taken`: the local stamp, for a write from another region."""
-        is_needed = self.expiry is not None or self.local is not None or key in self.batch.items
-        before = self._before(key) if is_needed else b""
+    def _write(self, key: bytes, written: bytes, old_size: int, position: int, local_stamp: int = 0) -> None:
+        """Add an item's new stored bytes or tombstone, and everything that is derived from them.
+
+        `old_size` is 0 if the item did not exist. `local_stamp` is set for a write from another region, which carries
+        that region's stamp: it is this partition's clock when it accepted the write.
+        """
+        # Unless it is needed now or this batch has written it, the old item is read only if its change row is kept.
+        needs_old = self.expiry is not None or self.local is not None or key in self.batch.items
+        before = self._current_item(key) if needs_old else b""
         if self.readers.follows:
-            self._changes.append(
-                (position, partial(self._change_row, key, before if is_needed else None, written, taken))
-            )
+            encode = partial(self._change_row, key, before if needs_old else None, written, local_stamp)
+            self._changes.append((position, encode))
         if self.expiry is not None:
             self.expiry.moved(self.batch, key, before, written)
         flags, size, stamp = codec.summary_of(written)
-        gone = bool(flags & codec.TOMBSTONE)
-        stored = None if gone else written
+        is_delete = bool(flags & codec.TOMBSTONE)
+        stored = None if is_delete else written
         if self.local is not None:
             self._indexes = self.local.apply(self.batch, self._store, self._indexes, key, before, stored)
         self.batch.items[key] = stored
-        if self._is_global:
-            self.batch.rows[layout.tombstone_key(key)] = written if gone else None
-        self._items += (not gone) - (old_size > 0)
+        if self._is_global:  # a global table keeps tombstones, to overrule older writes from other regions
+            self.batch.rows[layout.tombstone_key(key)] = written if is_delete else None
+        self._items += (not is_delete) - (old_size > 0)
         self._size += size - old_size
         if stamp > self._stamp:
             self._stamp = stamp
-        if gone:
+        if is_delete:
             self.last_delete = position
             self.batch.meta[LAST_DELETE] = _POSITION.pack(position)
 
-    def _finish(self, attempts: dict[bytes, bytes], stamp: int, position: int, *, commit: bool) -> None:
+    def _finish_attempts(self, attempts: dict[bytes, bytes], stamp: int, position: int, *, commit: bool) -> None:
+        """Remove transactions' marks (locks), and on a commit write what they hold. `attempts` is by row key."""
         for key, mark in self.marks.finish(attempts):
             if commit and mark.on_commit is not OnCommit.NOTHING:
-                self._write(key, committed(key, mark, stamp, position), mark.old_size, position)
+                self._write(key, _committed_item(key, mark, stamp, position), mark.old_size, position)
 
     def finish(self) -> WriteBatch:
-        """The whole batch."""
+        """Complete the batch with marks, change rows, operation ids and the applied position, and return it."""
         self.marks.write()
         if self._changes:
             self._add_change_rows()
         assert not (self._was_sealed and (self.batch.items or self.ids)), "a sealed partition takes a write"
-        last = self._last
+        last = self._last_entry
         if last is not None:
             self.batch.applied = Applied(last.position, last.epoch, self._stamp, self._items, self._size, self._indexes)
         self.batch.set_operation_ids(stamp_milliseconds(self.batch.applied.stamp), self.ids, self._positions)
         return self.batch
 
 
-def committed(key: bytes, mark: Mark, stamp: int, position: int) -> bytes:
-    """The stored bytes that a marked item has once it is committed at this position: a tombstone for a delete."""
+def _committed_item(key: bytes, mark: Mark, stamp: int, position: int) -> bytes:
+    """Return the stored bytes of a marked item once it is committed at this position: a tombstone for a delete."""
     flags = codec.TOMBSTONE if mark.on_commit is OnCommit.DELETE else 0
     return codec.encode(key, mark.body, (flags, 0, mark.size, stamp, position))

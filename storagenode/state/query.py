@@ -1,4 +1,8 @@
-"""Query and Scan over one partition or one of its local indexes, in slices that keep the event loop responsive.
+"""Runs Query and Scan over one partition or one of its local indexes, in slices that keep the event loop responsive.
+
+The caller creates a `PartitionPage`, calls `run_slice` until that returns True, and then builds the reply with
+`reply_of`. Writes may be applied between two slices. A `RowHistory` stands in for the store while an injected fault
+makes reads stale.
 
 Index entries change atomically with their items, so index reads are as consistent as table reads.
 """
@@ -31,10 +35,14 @@ SLICE_BYTES = 64 * 1024
 
 @dataclass(slots=True)
 class PartitionPage:
-    """Accumulates one page. `more`: a limit ended it, and rows may follow `last_key`.
+    """One page of results from one partition, accumulated over several slices.
 
-    `last_body` is the last row of the table or of local index number `index`. Items fetched for index entries are
-    charged separately and excluded from `size`, but count toward the page limit.
+    `scanned_count` and `size` cover all rows that were read, and `count` those that passed the filter. `more` says that
+    a limit ended the page, so rows may follow `last_key`. `last_body` is the last row read, from the table or, if
+    `index` is not 0, from the local index with that number.
+
+    If an index lacks attributes that the request needs, whole items are *fetched* from the table. They are charged
+    separately and excluded from `size`, but count towards the page limit.
     """
 
     items: list[bytes] = field(default_factory=list)
@@ -54,8 +62,8 @@ class PartitionPage:
         return b",".join(self.items)
 
 
-class _Evaluation:
-    """What a query does to each row."""
+class _RowEvaluator:
+    """Applies a request's fetch, filter and projection to each row, and adds the results to the page."""
 
     def __init__(
         self, store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table
@@ -71,11 +79,13 @@ class _Evaluation:
         self._values: list[AttributeValue] = orjson.loads(request.values) if request.values else []
 
     def add(self, body: bytes) -> int:
-        """Add the row to the page if the filter lets it pass; its bytes are decoded only where filter or projection
-        ask. Returns the size of the item that was fetched for it, 0 for none. Raises CorruptItem."""
+        """Add the row to the page if it passes the filter. It is decoded only for a filter or a projection.
+
+        Returns the size of the item that was fetched for it, or 0. Raises CorruptItem.
+        """
         page, fetched = self._page, 0
         if self._fetch:
-            fetched, body = self._fetched(body)
+            fetched, body = self._fetch_item(body)
         if self._decodes:
             item = load(body)
             if self._condition is not None and not holds(self._condition, item, self._values):
@@ -87,8 +97,8 @@ class _Evaluation:
             page.items.append(body)
         return fetched
 
-    def _fetched(self, entry: bytes) -> tuple[int, bytes]:
-        """Size and canonical JSON of an entry's whole item. It counts towards the page rounded up to 4 KB."""
+    def _fetch_item(self, entry: bytes) -> tuple[int, bytes]:
+        """Fetch and charge an index entry's whole item. Return its size rounded up to 4 KB, and its JSON."""
         key = row_key(self._schema.keys, self._schema.attribute_types, load(entry))
         stored = self._store.get(key)
         if stored is None:
@@ -101,51 +111,54 @@ class _Evaluation:
 
 
 def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:
-    """Evaluate the next rows of `request` into `page`. True when the page is finished. Raises CorruptItem."""
-    start, end = _bounds(request, page)
+    """Evaluate the next rows of `request` into `page`, and return whether the page is finished. Raises CorruptItem."""
+    start, end = _remaining_range(request, page)
     page.index = request.index
     prefix = layout.index_key(request.index, b"") if request.index else b""
-    verbatim = not (request.filter or request.projection or request.fetch or request.count_only)
-    evaluation = None if verbatim else _Evaluation(store, request, page, schema)
+    # Without any of these options, rows go into the page as they are stored.
+    is_verbatim = not (request.filter or request.projection or request.fetch or request.count_only)
+    evaluator = None if is_verbatim else _RowEvaluator(store, request, page, schema)
     opened, items = codec.opened, page.items
-    held = page.size + page.fetched_size
-    held_max = request.max_bytes or sys.maxsize  # the row that exceeds it is the last of the page
-    slice_end = min(held + SLICE_BYTES, held_max + 1)
+    used = page.size + page.fetched_size  # the bytes that count towards the page's limit
+    used_max = request.max_bytes or sys.maxsize  # the row that exceeds it is the last of the page
+    slice_end = min(used + SLICE_BYTES, used_max + 1)
     rows_max = min(request.limit - page.scanned_count, SLICE_ROWS) if request.limit else SLICE_ROWS
-    rows, sizes, finished = 0, 0, True
+    rows, slice_size, finished = 0, 0, True
     last_key, last_body = page.last_key, page.last_body
-    if verbatim and not isinstance(store, RowHistory) and store.encrypted:
+    if is_verbatim and not isinstance(store, RowHistory) and store.encrypted:  # faster than decrypting in a scan
         low, high = layout.row_range(start, end, request.index)
-        key, bodies, sizes = store.read_page(low, high, rows_max, slice_end - held, reverse=request.reverse)
+        key, bodies, slice_size = store.read_page(low, high, rows_max, slice_end - used, reverse=request.reverse)
         if rows := len(bodies):
             last_key, last_body = key[len(layout.row_prefix(request.index)) :], bodies[-1]
             items += bodies
-            held += sizes
+            used += slice_size
     else:
         with closing(store.scan(start, end, reverse=request.reverse, index=request.index)) as found:
             for key, stored in found:
                 size, body = opened(prefix + key, stored)
                 last_key, last_body = key, body
                 rows += 1
-                sizes += size
-                held += size
-                if evaluation is None:
+                slice_size += size
+                used += size
+                if evaluator is None:
                     items.append(body)
                 else:
-                    held += evaluation.add(body)
-                if rows == rows_max or held >= slice_end:
+                    used += evaluator.add(body)
+                if rows == rows_max or used >= slice_end:
                     break
-    if rows and (rows == rows_max or held >= slice_end):
-        finished = page.more = held > held_max or page.scanned_count + rows == request.limit
-    if verbatim:
+    if rows and (rows == rows_max or used >= slice_end):
+        # The slice stopped before the range's end. That ends the page only if one of the page's own limits is reached.
+        finished = page.more = used > used_max or page.scanned_count + rows == request.limit
+    if is_verbatim:  # otherwise the evaluator has counted
         page.count += rows
     page.scanned_count += rows
-    page.size += sizes
+    page.size += slice_size
     page.last_key, page.last_body = last_key, last_body
     return finished
 
 
-def _bounds(request: storage_pb2.Query, page: PartitionPage) -> tuple[bytes, bytes]:
+def _remaining_range(request: storage_pb2.Query, page: PartitionPage) -> tuple[bytes, bytes]:
+    """Return the start and the exclusive end of the keys that are left to read. An empty end is unbounded."""
     after = page.last_key or request.after
     if not after:
         return request.start, request.end
@@ -155,7 +168,7 @@ def _bounds(request: storage_pb2.Query, page: PartitionPage) -> tuple[bytes, byt
 
 
 def reply_of(page: PartitionPage, schema: Table) -> storage_pb2.QueryReply:
-    """The finished page's metadata. Its items are sent separately (`Responder.query`)."""
+    """Return the finished page's counts and last evaluated key. Its items are sent separately (`Responder.query`)."""
     reply = storage_pb2.QueryReply(
         count=page.count,
         scanned_count=page.scanned_count,

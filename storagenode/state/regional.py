@@ -1,13 +1,17 @@
-"""Resolves incoming changes from other regions on a partition's leader, and tracks each source's position.
+"""Decides on a partition's leader which changes from other regions of a global table to accept.
 
-A change is applied iff its `(stamp, region)` exceeds that of the local item or tombstone. A source partition sends
-changes in position order and waits for each acknowledgement. A change at or below its last accepted position is
-therefore a duplicate, however late it arrives.
+The replicator delivers them as `RegionalWrite` requests, and `PartitionMachine.decide` passes those on. A *source* is a
+partition in another region, and a *position* in a request is an index in that source's log.
+
+The last writer wins: a change is applied only if its `(stamp, region)` exceeds that of the local item or tombstone,
+where the stamp is a hybrid logical timestamp. A source sends changes in position order and waits for each
+acknowledgement. A change at or below its last accepted position is therefore a duplicate, however late it arrives.
 
 Rows without a position come from a comparison of two regions. They are refused if they arrive late, because the
 tombstones that supersede them may have been deleted by then.
 
-Rows from a journal are in their final order already, so each is written, under this partition's own clock.
+Rows from a journal, the log that orders a strongly consistent table's writes, are in their final order already. So each
+is written, under this partition's own clock.
 """
 
 from __future__ import annotations
@@ -34,39 +38,40 @@ from trizone.storagenode.storage.store import StoreRows, WriteBatch
 AHEAD: Final = "RegionalChangeAhead"
 """The failure type for a change that is too far ahead of this node's clock."""
 LATE_MS_MAX: Final = 60_000
-"""How old rows of a comparison may be. Tombstones stay for longer after every region has them."""
+"""The maximum age of rows from a comparison. Tombstones stay for longer than this after every region has them."""
 
 _POSITION = struct.Struct("<Q")
 _TAKEN: Final = b"taken region "
+"""Begins the name of the row that holds a source's last accepted position."""
 
 
 @dataclass(slots=True)
 class _Outcome:
-    """The winning rows, the number of losing rows, and whether the next row is blocked."""
+    """The winning rows, the number of losing rows, and the source position of a row that a transaction blocks."""
 
     rows: list[RegionalRow]
     lost: int = 0
-    waits_at: int = 0
+    blocked_at: int = 0
 
 
 class Regional:
-    """The last accepted position of each source, applied and in flight."""
+    """Resolves conflicts with other regions' writes, and tracks the last accepted position of each source."""
 
     def __init__(self, store: StoreRows, items: Items) -> None:
         self._store = store
         self._items = items
-        self._taken: dict[SourcePartition, int] = {}
+        self._taken: dict[SourcePartition, int] = {}  # a cache of the positions in the store
         self._in_flight: InFlight[SourcePartition, int] = items.in_flight.new_map()
 
     def taken(self, source: SourcePartition) -> int:
-        """The applied position of a source."""
+        """Return the source's last accepted position in the applied state, without entries in flight."""
         position = self._taken.get(source)
         if position is None:
             position = self._taken[source] = load_taken(self._store, source)
         return position
 
-    def held(self, key: bytes, table: Table) -> Version | None:
-        """The stamp and region of the item's last write or delete, or None if unknown. Raises CorruptItem."""
+    def local_version(self, key: bytes, table: Table) -> Version | None:
+        """Return the stamp and region of the item's last write or delete, or None. Raises CorruptItem."""
         old, _ = self._items.current(key)
         stored = old.stored
         if stored is None:
@@ -78,57 +83,63 @@ class Regional:
         return Version(header.stamp, region_of(table, header.origin))
 
     def decide(self, write: storage_pb2.RegionalWrite, wall_ms: int, position: int) -> Propose | Answer:
-        """Evaluate another region's changes. Raises CorruptItem.
+        """Evaluate another region's changes, and return an entry to propose at `position`, or an answer alone.
 
-        The reply's `taken` is the position up to which all were accepted. A transaction blocks the rest.
+        The reply's `taken` is the source position up to which all rows were accepted. A row whose item is locked by a
+        transaction blocks itself and the rest. Raises CorruptItem.
         """
         table = self._items.schema
         if table is None or not table.region:
             return Answer(failure_of(internal("The table is not part of a global table here")), 0)
+        # Rows must come from the table's journal if it has one, and from no journal otherwise.
         if (write.life if write.from_journal else None) != (table.journal and table.journal.id):
             return Answer(failure_of(internal("The table's consistency mode has changed")), 0)
         source = SourcePartition(write.life, write.source)
-        seen, after = (0, 0)
+        accepted, depends_on = (0, 0)  # the source's last accepted position, and our entry in flight that holds it
         if write.position:
-            after, seen = self._in_flight.get(source) or (0, self.taken(source))
-            if write.position <= seen:
-                return Answer(storage_pb2.WriteReply(taken=write.position), after)
-        if not write.from_journal and (error := _refusal(write, table, wall_ms)) is not None:
+            depends_on, accepted = self._in_flight.get(source) or (0, self.taken(source))
+            if write.position <= accepted:
+                return Answer(storage_pb2.WriteReply(taken=write.position), depends_on)
+        if not write.from_journal and (error := _request_error(write, table, wall_ms)) is not None:
             return Answer(failure_of(error), 0)
-        rows = [row for row in write.rows if not write.position or row.position > seen]
+        rows = [row for row in write.rows if not write.position or row.position > accepted]
         if write.from_journal:
-            outcome = _Outcome([self._write_ordered(row, table, wall_ms, position) for row in rows])
+            outcome = _Outcome([self._accept_ordered(row, table, wall_ms, position) for row in rows])
         else:
             outcome = self._resolve(rows, table, position)
         taken = write.position
-        if outcome.waits_at:
-            taken = max(seen, outcome.waits_at - 1)
+        if outcome.blocked_at:
+            taken = max(accepted, outcome.blocked_at - 1)
         reply = storage_pb2.WriteReply(taken=taken, lost=outcome.lost, won=len(outcome.rows))
-        if not outcome.rows and taken <= seen:
-            return Answer(reply, after)
+        if not outcome.rows and taken <= accepted:
+            return Answer(reply, depends_on)
         if write.position:
             self._in_flight.put(source, position, taken)
         clock = self._items.next_stamp(wall_ms)
         return Propose(encode_regional(source, taken, clock, outcome.rows), reply)
 
     def _resolve(self, rows: list[storage_pb2.RegionalRow], table: Table, position: int) -> _Outcome:
-        """Put the winning rows in flight, in order, stopping at the first blocked row."""
+        """Put the winning rows in flight, in order, up to the first that a transaction blocks.
+
+        A blocked row from a comparison is only skipped.
+        """
         outcome = _Outcome([])
         for row in rows:
             if self._items.is_marked(row.key):
-                outcome.waits_at = row.position
+                outcome.blocked_at = row.position
                 if row.position:
                     break
                 continue  # the next comparison finds it again
             version = Version(row.stamp, row.region)
-            held = self.held(row.key, table)
-            if held is not None and version <= held:
-                outcome.lost += version != held
+            local = self.local_version(row.key, table)
+            if local is not None and version <= local:
+                outcome.lost += version != local  # an equal version is a duplicate, not a conflict
                 continue
-            outcome.rows.append(self._write(row, table, position))
+            outcome.rows.append(self._accept_row(row, table, position))
         return outcome
 
-    def _write(self, row: storage_pb2.RegionalRow, table: Table, position: int) -> RegionalRow:
+    def _accept_row(self, row: storage_pb2.RegionalRow, table: Table, position: int) -> RegionalRow:
+        """Charge a winning row and put it in flight, with the stamp and region of its original write."""
         number = number_of(table, row.region)
         assert number is not None, "rows of unknown regions are refused"
         (old, _), changed = self._items.current(row.key), _change(row)
@@ -137,7 +148,8 @@ class Regional:
         self._items.observe_stamp(row.stamp)
         return RegionalRow(row.key, stored, old.size)
 
-    def _write_ordered(self, row: storage_pb2.RegionalRow, table: Table, wall_ms: int, position: int) -> RegionalRow:
+    def _accept_ordered(self, row: storage_pb2.RegionalRow, table: Table, wall_ms: int, position: int) -> RegionalRow:
+        """Put a journal's row in flight, with a new local stamp."""
         (old, _), changed = self._items.current(row.key), _change(row)
         if row.region != table.region:  # its own region has paid when it evaluated the write
             self._items.charge_promised(row.key, old, changed)
@@ -153,8 +165,8 @@ def _change(row: storage_pb2.RegionalRow) -> Changed:
     return Changed(None, 0, b"") if row.deleted else Changed(row.body, row.size, b"")
 
 
-def _refusal(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int) -> ApiError | None:
-    """The reason to reject the whole request, if any."""
+def _request_error(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int) -> ApiError | None:
+    """Return the reason to reject the whole request, if any."""
     if not write.position and wall_ms - write.read_ms > LATE_MS_MAX:
         return internal("The rows were read too long ago")
     for row in write.rows:
@@ -167,15 +179,15 @@ def _refusal(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int) -> Ap
 
 
 def load_taken(store: StoreRows, source: SourcePartition) -> int:
-    """The last applied position of a source; 0 if there is none."""
-    value = store.meta(_name(source))
+    """Read a source's last accepted position from the store; 0 if there is none."""
+    value = store.meta(_row_name(source))
     return 0 if value is None else int(_POSITION.unpack(value)[0])
 
 
 def save_taken(batch: WriteBatch, source: SourcePartition, position: int) -> None:
-    """StoreRows a source's last accepted position."""
-    batch.meta[_name(source)] = _POSITION.pack(position)
+    """Add a source's last accepted position to the batch."""
+    batch.meta[_row_name(source)] = _POSITION.pack(position)
 
 
-def _name(source: SourcePartition) -> bytes:
+def _row_name(source: SourcePartition) -> bytes:
     return _TAKEN + b"%d %d" % source

@@ -1,7 +1,13 @@
-"""A partition replica's store in an LMDB environment of its own.
+"""Implements a partition replica's store (`store.Store`) in an LMDB environment of its own.
 
-Commits are not synced: after a killed process the environment is whole, and the log is replayed from its applied
-position; after a crash of the machine it is thrown away (`storage/stop_files.py`).
+The store is one sorted map of rows, whose kinds `layout` defines. Commits are not synced. After a killed process the
+environment is intact, and the log is replayed from its applied position. After a crash of the machine it is thrown away
+(`storage/stop_files.py`).
+
+LMDB has no checksums, so three checks guard against rows that damage hides. A read verifies the rows beside its key or
+range (`integrity.verified_reads`). *Tallies*, sums over small groups of rows other than items, prove that a group is
+complete (`integrity.tallies`). The *row sum* covers the replicated rows, and a *walk* recomputes it in slices
+(`row_sums`). Every write updates the tallies and the sum in the same transaction.
 """
 
 from __future__ import annotations
@@ -9,7 +15,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
-from functools import partial as bound
+from functools import partial
 from itertools import chain
 from typing import TypeVar
 
@@ -50,7 +56,11 @@ T = TypeVar("T")
 
 
 class LmdbStore:
-    """One thread at a time uses it; only syncs, copies and the slices of a walk run beside that thread."""
+    """The LMDB store of one replica. `store.Store` documents the contract of its methods.
+
+    One thread at a time uses it; only syncs, copies and the slices of a walk run beside that thread. In an encrypted
+    store, values are encrypted and decrypted here, so callers see plain rows.
+    """
 
     def __init__(
         self,
@@ -64,12 +74,16 @@ class LmdbStore:
         later_on: Disk | None = None,
         syncs: bool = True,
     ) -> None:
-        """Open, or create in an existing folder. Raises StoreBroken if it is damaged or another replica's, StoreUnknown
-        if a newer version of Trizone wrote it.
+        """Open the store at `path`, or create it in an existing folder.
 
-        `copied`: `path` is a file, the copy of some replica's store of the same partition; it becomes this replica's.
-        `is_file`: `path` is a file, not a folder. `map_bytes`: the first size of its memory map.
-        `later_on`: it begins empty and in memory, and creates its folder on this disk when it has to.
+        - `map_bytes`: the first size of its memory map.
+        - `copied`: `path` is a file, the copy of some replica's store of the same partition; it becomes this replica's.
+        - `is_file`: `path` is a file, not a folder.
+        - `later_on`: the store begins empty and in memory, and creates its folder on this disk when it has to.
+        - `syncs`: if False, `sync` does nothing.
+
+        Raises StoreBroken if it is damaged or another replica's, and StoreUnknown if a newer version of Trizone wrote
+        it.
         """
         self._environment: Environment | MemoryEnvironment = (
             Environment(path, map_bytes, is_file=copied or is_file, create=not copied)
@@ -77,12 +91,12 @@ class LmdbStore:
             else MemoryEnvironment(later_on, path)
         )
         self._syncs = syncs
-        self._unsynced_folder = None if later_on is None else (later_on, path)
-        self._walking = threading.Lock()
+        self._unsynced_folder = None if later_on is None else (later_on, path)  # `sync` must sync it once
+        self._walk_lock = threading.Lock()  # held while a slice of a walk runs in another thread
         self._sum = RowSum()
         self.keys, self.encrypted = ReplicaKeys(), False
         try:
-            self.encrypted = self._own_row(layout.ENCRYPTION_KEY) is not None
+            self.encrypted = self._raw_meta_row(layout.ENCRYPTION_KEY) is not None
             self._claim(partition, replica, copied=copied)
             self._applied = self._load_applied()
             self._sum = load_sum(self, self._applied.position)
@@ -94,34 +108,37 @@ class LmdbStore:
             raise
 
     def get(self, key: bytes) -> bytes | None:
-        """An item's stored bytes by its row key."""
+        """Return an item's stored bytes by its row key, or None."""
         if self.encrypted:
             return self.row(layout.ITEM + key)
         return self._environment.get(layout.ITEM + key, verify_row)
 
     def collection_size(self, hash_: bytes) -> int:
-        """The size of an item collection."""
+        """Return the size of the item collection with this hash of a partition key."""
         return layout.decode_collection(self.row(layout.collection_key(hash_)))
 
     def scan(
         self, start: bytes, end: bytes, *, reverse: bool = False, index: int = 0
     ) -> Generator[tuple[bytes, bytes], None, None]:
-        """Rows with start <= key < end, within one read transaction that ends with the iterator."""
+        """Yield the items, or the entries of local index number `index`, with start <= key < end.
+
+        They come from one read transaction, which ends with the iterator.
+        """
         low, high = layout.row_range(start, end, index)
-        skipped = len(layout.row_prefix(index))
-        read = bound(rows_between, low=low, high=high, verify=self._verify, skipped=skipped, reverse=reverse)
+        prefix_len = len(layout.row_prefix(index))
+        read = partial(rows_between, low=low, high=high, verify=self._verify, skipped=prefix_len, reverse=reverse)
         if not self.encrypted:
             return self._environment.scan(read)
-        opened = self.keys.require().open_rows
+        open_rows = self.keys.require().open_rows
 
         def decrypt(reading: Transaction) -> Iterator[Row]:
             with closing(read(reading)) as rows:
-                yield from opened(rows, low[:skipped], UNREADABLE)
+                yield from open_rows(rows, low[:prefix_len], UNREADABLE)
 
         return self._environment.scan(decrypt)
 
     def read_page(self, low: bytes, high: bytes, rows_max: int, size_max: int, *, reverse: bool) -> ItemPage:
-        """The next items of an encrypted store."""
+        """Return a page of an encrypted store's items or index entries, faster than `scan` would."""
 
         def read(reading: Transaction) -> ItemPage:
             with closing(rows_between(reading, low, high, self._verify, reverse=reverse)) as rows:
@@ -130,64 +147,68 @@ class LmdbStore:
         return self._read(read)
 
     def row(self, key: bytes) -> bytes | None:
-        """The value of a row, by its full store key."""
+        """Return the value of a row of any kind by its full store key, or None."""
         if tallies.is_tallied(key):
-            self._read(bound(tallies.require_group, key=key))
+            self._read(partial(tallies.require_group, key=key))
         value = self._environment.get(key, self._verifier_for(key))
         return self.keys.decrypt(key, value) if self.encrypted else value
 
     def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
-        """Rows of any kind with low <= whole key < high."""
-        return self._complete(bound(rows_between, low=low, high=high, verify=self._verifier_for(low)), low, high)
+        """Yield the rows of any kind with low <= full store key < high."""
+        return self._checked_rows(partial(rows_between, low=low, high=high, verify=self._verifier_for(low)), low, high)
 
     def meta(self, name: bytes) -> bytes | None:
-        """The value of a named metadata row."""
+        """Return the value of a named metadata row, or None."""
         return self.row(layout.meta_key(name))
 
-    def _complete(
+    def _checked_rows(
         self, read: Callable[[Transaction], Generator[Row, None, None]], low: bytes, high: bytes
     ) -> Generator[Row, None, None]:
+        """Yield the rows of `read`, checked for completeness against their tallies, and decrypted."""
         rows = self._environment.scan(lambda reading: tallies.complete_rows(reading, read(reading), low, high))
         return self.keys.decrypt_all(rows) if self.encrypted else rows
 
     def _read(self, read: Callable[[Transaction], T]) -> T:
+        """Run `read` in a read transaction, and return its result."""
         (result,) = self._environment.scan(lambda reading: (read(reading),))
         return result
 
-    def _own_row(self, key: bytes) -> bytes | None:
-        return self._environment.get(key, _verify_name)
+    def _raw_meta_row(self, key: bytes) -> bytes | None:
+        """Return one of the store's own metadata rows, without tallies or decryption, which are not set up yet."""
+        return self._environment.get(key, _verify_meta)
 
     def _verifier_for(self, key: bytes) -> Verify:
-        """How to check the neighbours of a key. Beside tallied rows, a damaged item hides nothing."""
-        return _verify_name if key[0] in tallies.GROUPS else self._verify
+        """Return the check for the neighbours of a key. Beside tallied rows, a damaged item hides nothing."""
+        return _verify_meta if key[0] in tallies.GROUPS else self._verify
 
     def _verify(self, key: bytes, stored: bytes) -> None:
+        """Check a row's checksum. An encrypted row is decrypted first, or skipped if the keys are missing."""
         if not (self.encrypted and key[0] in ENCRYPTED_KINDS):
             verify_row(key, stored)
         elif self.keys.cipher is not None:
             verify_row(key, self.keys.decrypt(key, stored) or b"")
 
     def applied(self) -> Applied:
-        """The applied position and counts."""
+        """Return the applied position and counts, from memory."""
         return self._applied
 
     def write(self, batch: WriteBatch) -> None:
-        """One transaction. Raises StoreFull, StoreBroken, ValueError; then nothing of it was kept."""
+        """Write the batch in one transaction. Raises StoreFull, StoreBroken or ValueError, and then keeps nothing."""
         if batch.applied.position < self._applied.position:
             raise ValueError(f"position {batch.applied.position} is applied after {self._applied.position}")
         if isinstance(self._environment, MemoryEnvironment) and self._environment.is_full:
             self.persist()
-        after, moved = self._environment.write(bound(self._write, batch), self._end_walk)
+        row_sum, moved = self._environment.write(partial(self._write, batch), self._end_walk)
         self._applied = batch.applied
         self.encrypted |= batch.encrypts
-        self._sum.take(after, moved)
+        self._sum.take(row_sum, moved)
 
     def _write(self, batch: WriteBatch, writing: lmdb.Transaction[bytes]) -> tuple[int, Moved]:
         """Write the rows; return the new row sum and each row's part in its change."""
         moved: Moved = []
         is_encrypted = self.encrypted or batch.encrypts
         rows = _EncryptedWrites(writing, self.keys) if is_encrypted else writing
-        put, replace, pop, counted = writing.put, rows.replace, rows.pop, tallies.TallyChanges()
+        put, replace, pop, tally_changes = writing.put, rows.replace, rows.pop, tallies.TallyChanges()
         for item, value in sorted(batch.items.items()):  # neighbours share pages in the CPU's cache
             key = layout.ITEM + item
             before = pop(key) if value is None else replace(key, value)
@@ -196,38 +217,38 @@ class LmdbStore:
             stored = self.keys.encrypt(key, value) if is_encrypted and value is not None else value
             before = writing.pop(key) if stored is None else writing.replace(key, stored)
             if tallies.is_tallied(key):
-                counted.move(key, before, stored)
+                tally_changes.move(key, before, stored)
             if is_summed(key):
                 plain = self.keys.decrypt(key, before) if is_encrypted else before
                 moved.append((key, row_hash(key, value) - row_hash(key, plain)))
         if is_encrypted:
-            after, row = self._sum.encrypted_after(moved, self.keys)
+            row_sum, row = self._sum.encrypted_after(moved, self.keys)
             if row is not None:
                 put(layout.ENCRYPTION_KEY, row)
         else:
-            after = self._sum.after(moved)
-            put(layout.SUM_KEY, layout.encode_sum(batch.applied.position, after))
+            row_sum = self._sum.after(moved)
+            put(layout.SUM_KEY, layout.encode_sum(batch.applied.position, row_sum))
         if batch.forget_operation_ids_before:
-            _forget(writing, batch.forget_operation_ids_before, counted)
+            _delete_old_ids(writing, batch.forget_operation_ids_before, tally_changes)
         if batch.forget_changes_to:
-            _forget_changes(writing, batch.forget_changes_to, layout.changes_to_forget(batch), counted)
-        counted.write(writing, batch.applied.position)
-        return after, moved
+            _delete_old_changes(writing, batch.forget_changes_to, layout.changes_to_forget(batch), tally_changes)
+        tally_changes.write(writing, batch.applied.position)
+        return row_sum, moved
 
     def row_sum(self) -> int:
-        """The sum of the rows' hashes, from memory."""
+        """Return the sum of the rows' hashes, from memory."""
         return self._sum.current(self.keys)
 
     def begin_walk(self) -> RowWalk:
-        """A walk over all rows."""
+        """Start a walk that verifies all rows in slices."""
         return self._sum.begin_walk()
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
-        """The next slice of a walk."""
+        """Return a function that checks the walk's next slice as it is now, and that may run in any thread."""
         walk.begin()
-        rows = self._complete(bound(reachable_rows, low=walk.low), walk.low, ALL[1])
-        first = next(rows, None)  # the view is as of now
-        return bound(self._walk_slice, walk, rows, first, rows_max)
+        rows = self._checked_rows(partial(reachable_rows, low=walk.low), walk.low, ALL[1])
+        first = next(rows, None)  # opens the read transaction now, on the writer's thread
+        return partial(self._walk_slice, walk, rows, first, rows_max)
 
     def _walk_slice(
         self,
@@ -236,14 +257,14 @@ class LmdbStore:
         first: tuple[bytes, bytes] | None,
         rows_max: int,
     ) -> None:
-        with self._walking:
+        with self._walk_lock:
             if walk.void:
                 return
             with closing(rows):
                 walk.take(rows if first is None else chain((first,), rows), rows_max)
 
     def operation_ids(self) -> Iterator[OperationIdRow]:
-        """All operation id rows, in order of position."""
+        """Yield all operation id rows, in order of position."""
         low, high = layout.OPERATION_IDS, layout.prefix_end(layout.OPERATION_IDS)
         with closing(self.rows(low, high)) as rows:
             for key, value in rows:
@@ -254,6 +275,7 @@ class LmdbStore:
         self._on_disk()
 
     def _on_disk(self) -> Environment:
+        """Return the LMDB environment, after moving a store that is still in memory to the disk."""
         if isinstance(self._environment, MemoryEnvironment):
             self._environment = self._environment.to_disk(FIRST_MAP_BYTES)
         return self._environment
@@ -273,11 +295,11 @@ class LmdbStore:
             self._unsynced_folder = None
 
     def space(self) -> Space:
-        """The file up to its last page, and the pages of its tree."""
+        """Return the size of the file up to its last page, and that of the pages in use."""
         return self._environment.space()
 
     def copy(self) -> LmdbCopy:
-        """A copy under a read transaction that ends with it: until then the file may grow."""
+        """Start a point-in-time copy. Its read transaction lasts until it is closed, so the file may grow meanwhile."""
         return self._on_disk().copy(layout.decode_applied(self.row(layout.APPLIED_KEY)))
 
     def swap(self, other: LmdbStore, file: str) -> None:
@@ -289,12 +311,13 @@ class LmdbStore:
         self._on_disk().renamed(file)
 
     def close(self) -> None:
-        """Close without syncing. Copies end; a sync or a slice of a walk under way is waited for."""
+        """Close without syncing. This ends copies, and waits for a running sync or slice of a walk."""
         self._end_walk()
         self._environment.close()
 
     def _end_walk(self) -> None:
-        with self._walking:
+        """Wait for a running slice, and then mark the walks as void, so that they read no more."""
+        with self._walk_lock:
             self._sum.void()
 
     def _has_rows_besides(self, key: bytes) -> bool:
@@ -302,13 +325,13 @@ class LmdbStore:
 
     def _load_applied(self) -> Applied:
         """Read the applied state, and tally a store that an older release has written."""
-        row = self._own_row(layout.APPLIED_KEY)
+        row = self._raw_meta_row(layout.APPLIED_KEY)
         applied = layout.decode_applied(row)
         if row is None:
             if self._has_rows_besides(layout.FORMAT_KEY):
                 raise StoreBroken("the store has rows, but no applied position")
-        elif not self._read(bound(tallies.are_current, position=applied.position)):
-            self._environment.write(bound(tallies.tally_again, position=applied.position), self._end_walk)
+        elif not self._read(partial(tallies.are_current, position=applied.position)):
+            self._environment.write(partial(tallies.tally_again, position=applied.position), self._end_walk)
         return applied
 
     def _claim(self, partition: int, replica: int, *, copied: bool) -> None:
@@ -329,7 +352,7 @@ class LmdbStore:
         def convert(writing: lmdb.Transaction[bytes]) -> None:
             for kind in outdated:
                 assert found is not None
-                rows = list(rows_between(writing, kind, layout.prefix_end(kind), _verify_name))
+                rows = list(rows_between(writing, kind, layout.prefix_end(kind), _verify_meta))
                 for key, value in found.converted(kind, rows):
                     if value is None:
                         writing.delete(key)
@@ -342,7 +365,7 @@ class LmdbStore:
 
 
 class _EncryptedWrites:
-    """The calls of a transaction that take or return values, for an encrypted store."""
+    """Wraps a write transaction's `replace` and `pop`, so that they take and return plain values."""
 
     def __init__(self, writing: lmdb.Transaction[bytes], keys: ReplicaKeys) -> None:
         self._writing, self._encrypt, self._decrypt = writing, keys.encrypt, keys.decrypt
@@ -355,14 +378,14 @@ class _EncryptedWrites:
         return self._decrypt(key, self._writing.pop(key))
 
 
-def _verify_name(key: bytes, value: bytes) -> None:
-    """Check a row only if it sorts before the items."""
+def _verify_meta(key: bytes, value: bytes) -> None:
+    """Check a row only if it sorts before the items, as metadata rows do."""
     if key < layout.ITEM:
         verify_row(key, value)
 
 
-def _forget(writing: lmdb.Transaction[bytes], position: int, counted: tallies.TallyChanges) -> None:
-    """Delete the oldest operation id rows that end before `position`, a few of them."""
+def _delete_old_ids(writing: lmdb.Transaction[bytes], position: int, tally_changes: tallies.TallyChanges) -> None:
+    """Delete the oldest operation id rows that end before `position`, at most `FORGOTTEN_ROWS_MAX` of them."""
     with writing.cursor() as cursor:
         found = cursor.set_range(layout.OPERATION_IDS)
         for _ in range(layout.FORGOTTEN_ROWS_MAX):
@@ -371,13 +394,13 @@ def _forget(writing: lmdb.Transaction[bytes], position: int, counted: tallies.Ta
                 return
             if layout.last_position_of(key, value) >= position:
                 return
-            counted.move(key, value, None)
+            tally_changes.move(key, value, None)
             cursor.delete()
             found = bool(cursor.key())
 
 
-def _forget_changes(
-    writing: lmdb.Transaction[bytes], position: int, rows_max: int, counted: tallies.TallyChanges
+def _delete_old_changes(
+    writing: lmdb.Transaction[bytes], position: int, rows_max: int, tally_changes: tallies.TallyChanges
 ) -> None:
     """Delete the oldest change rows up to `position`, `rows_max` at the most."""
     end = layout.change_key(position + 1)
@@ -386,6 +409,6 @@ def _forget_changes(
         for _ in range(rows_max):
             if not found or not layout.CHANGE <= (key := cursor.key()) < end:
                 return
-            counted.move(key, cursor.value(), None)
+            tally_changes.move(key, cursor.value(), None)
             cursor.delete()
             found = bool(cursor.key())

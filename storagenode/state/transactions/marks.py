@@ -1,7 +1,10 @@
-"""Marks: exclusive locks of transactions on items, present or missing, from prepare to commit or cancel.
+"""Keeps a partition's marks: the exclusive locks (write intents) of two-phase transactions on items.
+
+A prepare marks each of its items, present or missing, and the commit or cancel removes the marks. Other writes to a
+marked item fail with a conflict. A mark belongs to one *attempt*, that is, one try of a transaction.
 
 A mark holds the item's pending write. Marks are replicated state: every replica keeps them in its store and, as there
-are few, in memory. The leader also sees the changes made by entries in flight.
+are few, in memory. The leader also sees the changes made by entries *in flight*: proposed, and not yet applied.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import StoreBroken, StoreRows, WriteBatch
 
 _ROW = struct.Struct("<16s16sQBII")
+"""The head of a mark's row: transaction, attempt, stamp, action on commit, old size, new size. The body follows."""
 
 
 Changes: TypeAlias = dict[bytes, Mark | None]
@@ -25,7 +29,7 @@ Changes: TypeAlias = dict[bytes, Mark | None]
 
 
 def mark_of(transaction: bytes, attempt: bytes, stamp: int, old_size: int, outcome: Outcome) -> Mark:
-    """The mark that holds a successful write until the commit."""
+    """Return the mark that holds a successful write until the commit. One that changes nothing only locks."""
     if not isinstance(outcome, Changed):
         return Mark(transaction, attempt, stamp, OnCommit.NOTHING, old_size, old_size, b"")
     action = OnCommit.DELETE if outcome.body is None else OnCommit.PUT
@@ -33,7 +37,7 @@ def mark_of(transaction: bytes, attempt: bytes, stamp: int, old_size: int, outco
 
 
 def encode_mark(mark: Mark) -> bytes:
-    """The value of a mark's row in the store."""
+    """Return the value of a mark's row in the store, with a checksum."""
     head = _ROW.pack(mark.transaction, mark.attempt, mark.stamp, mark.on_commit, mark.old_size, mark.size)
     return layout.checked(head + mark.body)
 
@@ -52,7 +56,7 @@ class Marks:
     """A partition's applied marks, overlaid on the leader with those in flight."""
 
     def __init__(self, store: StoreRows, in_flight: InFlightMaps) -> None:
-        """Load the applied ones. Raises StoreBroken."""
+        """Load the applied marks from the store. Raises StoreBroken."""
         self.applied: dict[bytes, Mark] = {}
         self._in_flight: InFlight[bytes, Mark | None] = in_flight.new_map()
         low, high = layout.PENDING, layout.prefix_end(layout.PENDING)
@@ -61,23 +65,24 @@ class Marks:
                 self.applied[key[len(layout.PENDING) :]] = decode_mark(value)
 
     def __bool__(self) -> bool:
-        """Whether there may be any, in flight or applied."""
+        """Return whether there may be any marks, in flight or applied."""
         return bool(self.applied or self._in_flight)
 
     def current(self, key: bytes) -> tuple[Mark | None, int]:
-        """The item's mark after all entries in flight, and the position of the last such entry (0: none)."""
-        pending = self._in_flight.get(key)
-        if pending is not None:
-            return pending[1], pending[0]
+        """Return the item's mark after all entries in flight, and the position of the last that changes it, or 0."""
+        change = self._in_flight.get(key)
+        if change is not None:
+            position, mark = change
+            return mark, position
         return self.applied.get(key), 0
 
     def may_hold(self, key: bytes, attempt: bytes) -> bool:
-        """Whether the attempt has a mark on the item, or could have one if entries in flight were lost."""
+        """Return whether the attempt has a mark on the item, or could have one if entries in flight were lost."""
         mark = self.applied.get(key)
         return key in self._in_flight or (mark is not None and mark.attempt == attempt)
 
     def change(self, key: bytes, mark: Mark | None, position: int) -> None:
-        """The entry proposed at `position` sets this mark, or takes away the one that is there."""
+        """Record on the leader that the entry proposed at `position` sets this mark, or removes it if None."""
         self._in_flight.put(key, position, mark)
 
     def apply(self, changes: Changes) -> None:
@@ -98,11 +103,14 @@ class MarkUpdates:
         self._rows = batch.rows
 
     def prepare(self, marks: Mapping[bytes, Mark]) -> None:
-        """Set these marks."""
+        """Set the marks of a prepare entry, by row key."""
         self.changes.update(marks)
 
     def finish(self, attempts: Mapping[bytes, bytes]) -> Iterator[tuple[bytes, Mark]]:
-        """Remove the marks that these attempts hold on these row keys, and return each with its key."""
+        """Remove the mark on each row key in `attempts`, which must be that attempt's, and yield it with its key.
+
+        Marks are removed only as the iterator is consumed.
+        """
         for key, attempt in attempts.items():
             mark = self.changes[key] if key in self.changes else self._before.get(key)
             assert mark is not None, "an entry ends a mark that is not there"

@@ -1,6 +1,11 @@
-"""Recognises a retried write by its operation id, whether the first attempt is in flight, applied or wrote nothing.
+"""Recognises a retried write by its operation id, so that it gets the earlier answer and is not executed again.
 
-A client may repeat its ids, so a second first attempt is a new write (docs/developing/retries.md).
+`pipeline` asks here, on the leader, before it evaluates a call. The earlier attempt may be in flight (proposed, and not
+yet applied), may be applied, or may have written nothing.
+
+A client may repeat its ids, so a second first attempt is a new write. To tell them apart, routers give each first
+attempt a *tag*, and the log records a *tagged id* beside the operation id. An SDK's retry has tag 0. See
+docs/developing/retries.md.
 """
 
 from __future__ import annotations
@@ -23,10 +28,17 @@ from trizone.storagenode.storage.store import StoreRows
 
 
 class Deduplication:
-    """The operations that a partition remembers."""
+    """The operations that a partition remembers, by operation id.
+
+    `in_flight` has the reply or the command of each proposed operation, and `applied` the log position of each recent
+    applied one. `unwritten` has the answers that left no log entry, and exists only in the leader's memory.
+    """
 
     def __init__(self, store: StoreRows, in_flight: InFlightMaps, parent: Deduplication | None = None) -> None:
-        """A new child copies its `parent`: reading millions of ids from the store would take seconds."""
+        """Load the applied ids from the store, or copy them from `parent`, the partition that has just split.
+
+        Reading millions of ids from the store would take seconds.
+        """
         self._store = store
         self.in_flight: InFlight[int, Result | WritesCommand | PreparesCommand] = in_flight.new_map()
         self.unwritten: UnwrittenAnswers = UnwrittenAnswers() if parent is None else parent.unwritten.copy()
@@ -36,67 +48,81 @@ class Deduplication:
                 self.applied.add_all(*row)
 
     def earlier_answer(self, call: WriteCall, request_id: str, tag: int) -> Repeat | Answer | None:
-        """The first answer, if the call is a retry. `request_id` and `tag` are those of its HTTP request."""
-        if not isinstance(call.transaction, storage_pb2.Prepare):
-            return self._answer(call.operation_id, request_id, tag)
-        # A prepare's own id is random, but an ancestor may have run the whole transaction.
-        return self._answer(call.operation_id, request_id, 0) or self._answer(call.transaction.single_round_id, "", tag)
+        """Return the earlier answer if the call is a retry, or None if it must be evaluated.
 
-    def _answer(self, operation_id: int, request_id: str, tag: int) -> Repeat | Answer | None:
-        position, unwritten = self._position(operation_id), self.unwritten.get(operation_id)
+        A `Repeat` names the applied log entry that holds the answer. `request_id` and `tag` are those of the call's
+        HTTP request.
+        """
+        if not isinstance(call.transaction, storage_pb2.Prepare):
+            return self._find_answer(call.operation_id, request_id, tag)
+        # A prepare's own id is random. But before a split, an ancestor of this partition may have run the whole
+        # transaction in a single round, under another id.
+        own_answer = self._find_answer(call.operation_id, request_id, 0)
+        return own_answer or self._find_answer(call.transaction.single_round_id, "", tag)
+
+    def _find_answer(self, operation_id: int, request_id: str, tag: int) -> Repeat | Answer | None:
+        """Look up one operation id. A retry gets the latest answer; a first attempt, which has a tag, may not."""
+        position, unwritten = self._position_of(operation_id), self.unwritten.get(operation_id)
         if not position and unwritten.answer is None:
             return None
         applied = self._store.applied().position
         if tag:
             tagged_id = tagged(operation_id, tag)
-            if own_position := self._position(tagged_id):
-                return self._logged(tagged_id, operation_id, own_position)
+            if own_position := self._position_of(tagged_id):  # this very attempt is logged: its router resent it
+                return self._answer_from_log(tagged_id, operation_id, own_position)
+            # An attempt that wrote nothing is cached under the plain id, until a later one moves it to its tagged id.
             own_id = operation_id if unwritten.tag == tag else tagged_id
             if self.unwritten.get(own_id).tag:
                 if (own := self.unwritten.find(own_id, applied, request_id)) is not None:
                     return own
             elif unwritten.tag or (position and self._was_first_attempt(operation_id, position)):
-                return None
-            else:
+                return None  # another first attempt came before, so this is a new write that repeats the id
+            else:  # only retries came before: the first attempt is late, and shares their answer
                 self.unwritten.add_tag(operation_id, tag)
-        if position and position >= unwritten.position:
-            return self._logged(operation_id, operation_id, position)
+        if position and position >= unwritten.position:  # the logged answer is the later one
+            return self._answer_from_log(operation_id, operation_id, position)
         return self.unwritten.find(operation_id, applied, request_id)
 
-    def _position(self, id_: int) -> int:
-        """That of the last entry with this id; 0 if there is none."""
-        return joined[0] if (joined := self.in_flight.get(id_)) else self.applied.find(id_) or 0
+    def _position_of(self, id_: int) -> int:
+        """Return the position of the last entry with this id, in flight or applied; 0 if there is none."""
+        return proposal[0] if (proposal := self.in_flight.get(id_)) else self.applied.find(id_) or 0
 
-    def _logged(self, found_by: int, operation_id: int, position: int) -> Repeat | Answer:
-        if (joined := self.in_flight.get(found_by)) is None:
+    def _answer_from_log(self, found_by: int, operation_id: int, position: int) -> Repeat | Answer:
+        """Return the answer in the entry at `position`. `found_by` is the plain or tagged id that led to it."""
+        if (proposal := self.in_flight.get(found_by)) is None:
             return Repeat(position, operation_id)
-        _, first = joined
-        return Answer(first if isinstance(first, Result) else reply_from(first, operation_id), position)
+        _, outcome = proposal
+        return Answer(outcome if isinstance(outcome, Result) else reply_from(outcome, operation_id), position)
 
     def _was_first_attempt(self, operation_id: int, position: int) -> bool:
+        """Return whether the entry at `position` did this operation for a first attempt, so has its tagged id."""
         if operation_id not in self.in_flight:
             return self.applied.has_tagged(operation_id, position)
         return any(at == position and is_tagged(id_, operation_id) for id_, (at, _) in self.in_flight.items())
 
     def before_first_retry(self, calls: Sequence[WriteCall]) -> Iterable[WriteCall]:
-        """The calls up to the first that may have an earlier answer."""
+        """Return the calls that precede the first one that may have an earlier answer."""
         if self.knows_any(_ids_of(calls)):
             return takewhile(lambda call: not self.knows_any(_ids_of([call])), calls)
         return calls
 
     def knows_any(self, ids: Sequence[int]) -> bool:
-        """Whether any of these operations may have an earlier answer."""
+        """Return whether any of these operations may have an earlier answer."""
         return not self.in_flight.keys().isdisjoint(ids) or self.applied.knows_any(ids) or self.unwritten.knows_any(ids)
 
     def proposed(
-        self, operation_ids: Sequence[int], done: Result | WritesCommand | PreparesCommand, position: int
+        self, operation_ids: Sequence[int], outcome: Result | WritesCommand | PreparesCommand, position: int
     ) -> None:
-        """Record operations in flight, so that a retry shares their reply. A command's is built only for a retry."""
-        self.in_flight.update(dict.fromkeys(operation_ids, (position, done)))
-        self.in_flight.pop(0, None)  # stands for no operation
+        """Record that the entry at `position` does these operations, so that a retry shares their reply.
+
+        If `outcome` is a command, the reply is built from it only when a retry arrives.
+        """
+        self.in_flight.update(dict.fromkeys(operation_ids, (position, outcome)))
+        self.in_flight.pop(0, None)  # id 0 means that a write has no id
 
 
 def _ids_of(calls: Sequence[WriteCall]) -> list[int]:
+    """Return every id under which these calls may have an earlier answer."""
     ids = [call.operation_id for call in calls]
     return ids + [call.transaction.single_round_id for call in calls if type(call.transaction) is storage_pb2.Prepare]
 

@@ -1,6 +1,8 @@
 """Evaluates conditions and writes on one item: pure functions from the old item to the new item or a failure.
 
-Only the leader evaluates a write. Replicas store its outcome.
+Only the leader evaluates a write, through `Items.evaluate` or the pipeline's fast path. The log holds the outcome, so
+the other replicas just store it. The router has already validated the request and compiled its expressions into encoded
+trees. An item's *body* is its canonical JSON; its *stored* bytes add a header.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ class OldItem(msgspec.Struct, frozen=True):
 
     stored: bytes | None
     size: int
-    """In DynamoDB's bytes, 0 when there is no item."""
+    """The size by DynamoDB's rules, 0 when there is no item."""
 
     @property
     def body(self) -> bytes:
@@ -37,7 +39,7 @@ class OldItem(msgspec.Struct, frozen=True):
         return b"" if self.stored is None else codec.body_of(self.stored)
 
     def item(self) -> Item:
-        """The decoded item, {} when there is none."""
+        """Return the decoded item, {} when there is none."""
         return {} if self.stored is None else load(codec.body_of(self.stored))
 
 
@@ -50,11 +52,11 @@ class Changed(msgspec.Struct, frozen=True):
 
 
 class Unchanged(msgspec.Struct, frozen=True):
-    """Accepted without a change: nothing to delete, nothing to remove from."""
+    """A write that succeeds without a change: a passed check, or a delete or removal on a missing item."""
 
 
 class Refused(msgspec.Struct, frozen=True):
-    """The request fails with this error; the item stays as it is."""
+    """A write that fails with this error, and leaves the item as it is."""
 
     error: ApiError
 
@@ -63,15 +65,15 @@ Outcome: TypeAlias = Changed | Unchanged | Refused
 
 
 def decide_put(put: storage_pb2.Put, old: OldItem) -> Outcome:
-    """PutItem: the whole item is replaced."""
-    if put.HasField("condition") and (refused := _check(put.condition, old)) is not None:
+    """Evaluate a PutItem, which replaces the whole item if its condition holds."""
+    if put.HasField("condition") and (refused := _check_condition(put.condition, old)) is not None:
         return refused
     return Changed(put.item, put.size, old.body if put.return_old else b"")
 
 
 def decide_delete(delete: storage_pb2.Delete, old: OldItem) -> Outcome:
-    """DeleteItem: a missing item is no error."""
-    refused = _check(delete.condition, old)
+    """Evaluate a DeleteItem. A missing item is no error."""
+    refused = _check_condition(delete.condition, old)
     if refused is not None:
         return refused
     if old.stored is None:
@@ -80,12 +82,12 @@ def decide_delete(delete: storage_pb2.Delete, old: OldItem) -> Outcome:
 
 
 def decide_check(check: storage_pb2.Check, old: OldItem) -> Outcome:
-    """ConditionCheck: the item stays as it is."""
-    return _check(check.condition, old) or Unchanged()
+    """Evaluate a transaction's ConditionCheck, which never changes the item."""
+    return _check_condition(check.condition, old) or Unchanged()
 
 
 def decide_update(update: storage_pb2.Update, old: OldItem, table: Table | None = None) -> Outcome:
-    """UpdateItem: evaluated on the old item. Creates the item unless every action is a removal.
+    """Evaluate an UpdateItem on the old item. A missing item is created, unless every action is a removal.
 
     The result is validated against the indexes of `table`, which is None if there are none.
     """
@@ -107,11 +109,11 @@ def decide_update(update: storage_pb2.Update, old: OldItem, table: Table | None 
     if table is not None and (refused := _check_indexes(table, before, after, size)) is not None:
         return refused
     body = dump(after)
-    return Changed(body, size, _returned(update.return_values, old, before, body, result))
+    return Changed(body, size, _return_values(update.return_values, old, before, body, result))
 
 
 def decide_write(write: ItemWrite, old: OldItem, table: Table | None) -> Outcome:
-    """Any kind of write. `table` is as for `decide_update`."""
+    """Evaluate a write of any kind. `table` is as for `decide_update`; a `PlainPut` has no condition."""
     if isinstance(write, storage_pb2.Update):
         return decide_update(write, old, table)
     if isinstance(write, storage_pb2.Put):
@@ -122,6 +124,7 @@ def decide_write(write: ItemWrite, old: OldItem, table: Table | None) -> Outcome
 
 
 def _check_indexes(table: Table, before: Item, after: Item, size: int) -> Refused | None:
+    """Refuse an update that sets an invalid index key, or is too large together with its local index entries."""
     try:
         validate_index_keys(table, after, before)
     except ApiError as error:
@@ -131,21 +134,23 @@ def _check_indexes(table: Table, before: Item, after: Item, size: int) -> Refuse
     return None
 
 
-def _returned(wanted: int, old: OldItem, before: Item, body: bytes, result: updates.UpdateResult) -> bytes:
-    if wanted == storage_pb2.Update.NONE:
+def _return_values(mode: int, old: OldItem, before: Item, body: bytes, result: updates.UpdateResult) -> bytes:
+    """Return the JSON of the attributes that the update's ReturnValues asks for; empty if there are none."""
+    if mode == storage_pb2.Update.NONE:
         return b""
-    if wanted == storage_pb2.Update.ALL_OLD:
+    if mode == storage_pb2.Update.ALL_OLD:
         return old.body
-    if wanted == storage_pb2.Update.ALL_NEW:
+    if mode == storage_pb2.Update.ALL_NEW:
         return body
-    if wanted == storage_pb2.Update.UPDATED_OLD:
-        part = updates.updated_old(before, result)
+    if mode == storage_pb2.Update.UPDATED_OLD:
+        attributes = updates.updated_old(before, result)
     else:
-        part = updates.updated_new(result)
-    return dump(part) if part else b""
+        attributes = updates.updated_new(result)
+    return dump(attributes) if attributes else b""
 
 
-def _check(condition: storage_pb2.Condition, old: OldItem) -> Refused | None:
+def _check_condition(condition: storage_pb2.Condition, old: OldItem) -> Refused | None:
+    """Return the refusal if the condition fails on the old item, or None if it holds or is empty."""
     if not condition.tree:
         return None
     before = old.item()

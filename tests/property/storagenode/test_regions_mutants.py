@@ -18,13 +18,13 @@ SEEDS_MAX = 60
 
 def put_over_later_delete(patch: pytest.MonkeyPatch) -> None:
     """What comes in counts against items alone, not against tombstones."""
-    held = regional.Regional.held
+    held = regional.Regional.local_version
 
     def without_tombstones(self: regional.Regional, key: bytes, table: object) -> Version | None:
         old, _ = self._items.current(key)
         return None if old.stored is None else held(self, key, table)  # type: ignore[arg-type]
 
-    patch.setattr(regional.Regional, "held", without_tombstones)
+    patch.setattr(regional.Regional, "local_version", without_tombstones)
 
 
 def tombstones_go_one_way(patch: pytest.MonkeyPatch) -> None:
@@ -77,7 +77,7 @@ def late_copies_are_taken(patch: pytest.MonkeyPatch) -> None:
 
 def the_last_to_come_wins(patch: pytest.MonkeyPatch) -> None:
     """Every change is applied."""
-    patch.setattr(regional.Regional, "held", lambda _self, _key, _table: None)
+    patch.setattr(regional.Regional, "local_version", lambda _self, _key, _table: None)
 
 
 MUTANTS: list[Callable[[pytest.MonkeyPatch], None]] = [

@@ -36,7 +36,7 @@ DAY_S = 86_400
 
 @pytest.fixture(autouse=True)
 def _short_waits(monkeypatch):
-    monkeypatch.setattr("trizone.storagenode.feeds.reader_loop.TICK_SECONDS", 1.0)
+    monkeypatch.setattr("trizone.storagenode.feeds.reader_loop.TICK_INTERVAL_S", 1.0)
     monkeypatch.setattr("trizone.storagenode.feeds.archive_feed.STALLED_S", 2.0)
     monkeypatch.setattr("trizone.autoadmin.archive.sweep.SWEEP_S", 1.0)
     monkeypatch.setattr("trizone.autoadmin.archive.context.SHORT_GRACE_S", 1.0)

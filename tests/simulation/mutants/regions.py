@@ -120,7 +120,7 @@ def equal_stamps_are_not_told_apart() -> Iterator[None]:
 
         return stamp_alone
 
-    with patched(Regional, "held", make):
+    with patched(Regional, "local_version", make):
         yield
 
 
@@ -135,7 +135,7 @@ def tombstones_count_for_nothing() -> Iterator[None]:
 
         return of_items
 
-    with patched(Regional, "held", make):
+    with patched(Regional, "local_version", make):
         yield
 
 

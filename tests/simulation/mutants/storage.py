@@ -100,7 +100,7 @@ def snapshot_without_its_position() -> Iterator[None]:
 
         return written
 
-    with patched(SnapshotCopier, "_write", make):
+    with patched(SnapshotCopier, "_write_snapshot", make):
         yield
 
 
