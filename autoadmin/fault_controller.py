@@ -1,7 +1,12 @@
 """Keeps the cluster's injected faults, counts their hits, and sends them to every process.
 
-Processes use the member with the lowest address. One counter for all routers makes "the next N requests" exact. Faults
-live in memory only, so they need no quorum or disk space, and they end with this process.
+Users inject faults to test their applications. Routers pass their commands to this controller, which runs in
+auto-admin. The *agent* in each process (trizone/cluster/faults/agent.py) keeps a stream open, receives every new
+`FaultState` and acknowledges its version. Nodes are killed and frozen through their supervisor. A *hit* is a request
+that a fault affects.
+
+Processes use the auto-admin member with the lowest address. One counter for all routers makes "the next N requests"
+exact. Faults live in memory only, so they need no quorum or disk space, and they end with this process.
 """
 
 from __future__ import annotations
@@ -29,9 +34,9 @@ from trizone.cluster.security.access import REPLICATOR, ROUTER
 ACTIVE_MAX: Final = 100
 ENDED_MAX: Final = 1_000
 """Ended faults are kept so that tests can read their hits."""
-CONNECT_SECONDS: Final = 2.0
-ACKNOWLEDGE_SECONDS: Final = 10.0
-NODE_START_SECONDS: Final = 30.0
+CONNECT_TIMEOUT_S: Final = 2.0
+ACKNOWLEDGE_TIMEOUT_S: Final = 10.0
+NODE_START_TIMEOUT_S: Final = 30.0
 
 Supervise: TypeAlias = Callable[[StoppedNodes], Awaitable[None]]
 """Stops these nodes and starts all others. Raises FaultError."""
@@ -41,6 +46,8 @@ _log = logging.getLogger(__name__)
 
 @dataclass(slots=True)
 class _FaultEntry:
+    """A fault and its state. `ends_at` (boot time) and `timer` are set if it lasts for a given time."""
+
     id: int
     fault: Fault
     hits: int = 0
@@ -50,13 +57,19 @@ class _FaultEntry:
 
 @dataclass(slots=True, eq=False)
 class _AgentSession:
+    """The open stream of one process. `name` is a storage node's name, or else the process's role."""
+
     name: str
     sender: Sender
     acknowledged: int = -1
+    """The version of the last `FaultState` that the process has put into effect."""
 
 
 class FaultController:
-    """Adding or clearing a fault returns once every running process has put the change into effect."""
+    """Serves the fault commands and the agents' streams, through `handlers`.
+
+    Adding or clearing a fault returns once every running process has put the change into effect.
+    """
 
     def __init__(self, cluster_id: str, clock: Clock, supervise: Supervise) -> None:
         self.handlers = Handlers({messages.COMMAND: self._serve_command}, {messages.WATCH: self._serve_agent})
@@ -66,10 +79,10 @@ class FaultController:
         self._ids = count(1)
         self._active: dict[int, _FaultEntry] = {}
         self._ended: dict[int, _FaultEntry] = {}
-        self._nodes: dict[str, NodeLocation] = {}
-        self._iterators: deque[str] = deque(maxlen=ENDED_MAX)
-        self._state = FaultState()
-        self._stopped = StoppedNodes()
+        self._nodes: dict[str, NodeLocation] = {}  # by address, as the last `AddFault` listed them
+        self._expired_iterators: deque[str] = deque(maxlen=ENDED_MAX)
+        self._state = FaultState()  # as last published
+        self._stopped = StoppedNodes()  # as the supervisor last confirmed
         self._supervising = asyncio.Lock()
         self._sessions: set[_AgentSession] = set()
         self._sessions_changed = asyncio.Event()
@@ -96,13 +109,14 @@ class FaultController:
         return msgspec.json.encode(messages.FaultReply([self._status(entry) for entry in entries]))
 
     async def _perform(self, command: messages.FaultCommand) -> list[_FaultEntry]:
+        """Execute a command, and return the faults that its reply describes. Raises FaultError."""
         if command.cluster_id != self._cluster_id:
             raise FaultError("This auto-admin belongs to another cluster.")
         match command.action:
             case messages.CountHit(ids, iterator):
                 entries = self._count_hit(ids)
                 if entries and entries[0].fault.kind == "expired-iterator":
-                    self._iterators.append(iterator)  # it stays expired, on every router
+                    self._expired_iterators.append(iterator)  # it stays expired, on every router
                     await self._publish()
                 return entries
             case messages.AddFault(fault, nodes):
@@ -114,11 +128,12 @@ class FaultController:
                 entries = self._select(id_)
                 self._end(entry.id for entry in entries)
                 if id_ is None:
-                    self._iterators.clear()
+                    self._expired_iterators.clear()
                 await self._publish()
                 return entries
 
     def _select(self, id_: int | None) -> list[_FaultEntry]:
+        """Return the fault with this id, active or ended, or all active faults for None. Raises FaultError."""
         if id_ is None:
             return list(self._active.values())
         if (entry := self._active.get(id_) or self._ended.get(id_)) is None:
@@ -126,12 +141,13 @@ class FaultController:
         return [entry]
 
     def _status(self, entry: _FaultEntry) -> FaultStatus:
-        active, left = entry.id in self._active, None
-        if active and entry.ends_at is not None:
-            left = round(max(0.0, entry.ends_at - self._clock.boottime()), 3)
-        return FaultStatus(entry.id, entry.fault, active, entry.hits, left)
+        is_active, left_s = entry.id in self._active, None
+        if is_active and entry.ends_at is not None:
+            left_s = round(max(0.0, entry.ends_at - self._clock.boottime()), 3)
+        return FaultStatus(entry.id, entry.fault, is_active, entry.hits, left_s)
 
     async def _add(self, fault: Fault) -> _FaultEntry:
+        """Activate a fault, wait until it is in effect, and schedule its end. Raises FaultError."""
         await self._await_agents(fault)
         if len(self._active) >= ACTIVE_MAX:
             raise FaultError(f"There are {ACTIVE_MAX} faults already; clear some.")
@@ -143,9 +159,11 @@ class FaultController:
         except FaultError:
             self._expire(entry.id)
             raise
+        # A restart has killed its node by now. It also ends the other faults that keep that node down.
         if fault.kind == "restart":
             stops = [each for each in self._active.values() if each.fault.kind in ("kill", "freeze")]
             self._end(each.id for each in stops if each.fault.node == fault.node)
+        # A kind without a duration happens once, and ends immediately.
         if "seconds" not in KINDS[fault.kind].optional:
             self._end([entry.id])
             await self._publish()
@@ -155,13 +173,17 @@ class FaultController:
         return entry
 
     async def _await_agents(self, fault: Fault) -> None:
-        """Give processes that have just started the time to connect."""
+        """Give the processes that must enforce this fault time to connect, in case they have just started."""
         names = {ROUTER, REPLICATOR} if fault.kind in LINK_KINDS else {ROUTER}
         if fault.kind not in REQUEST_KINDS:
             names |= {node.name for node in self._nodes.values()} - self._stopped.killed - self._stopped.frozen
-        await self._until(lambda: names <= {each.name for each in self._sessions}, CONNECT_SECONDS)
+        await self._wait_until(lambda: names <= {each.name for each in self._sessions}, CONNECT_TIMEOUT_S)
 
     def _count_hit(self, ids: list[int]) -> list[_FaultEntry]:
+        """Count a hit for the first of these faults that is still active, and return it in a list, which may be empty.
+
+        A fault for "the next N requests" ends with its Nth hit.
+        """
         entry = next((self._active[id_] for id_ in ids if id_ in self._active), None)
         if entry is None:
             return []
@@ -171,6 +193,7 @@ class FaultController:
         return [entry]
 
     def _end(self, ids: Iterable[int]) -> None:
+        """Move these faults from the active to the ended ones. The processes learn of it with the next `_publish`."""
         for id_ in list(ids):
             if (entry := self._active.pop(id_, None)) is None:
                 continue
@@ -182,6 +205,8 @@ class FaultController:
                 del self._ended[next(iter(self._ended))]
 
     def _expire(self, id_: int) -> None:
+        """End a fault, and publish that in the background."""
+
         async def publish() -> None:
             try:
                 await self._publish()
@@ -192,29 +217,37 @@ class FaultController:
         self._tasks.restarting("fault_expiry", publish)
 
     async def _publish(self) -> None:
-        """Put the active faults into effect. A process that hangs gets them when it resumes. Raises FaultError."""
+        """Send the active faults to all agents, stop or start nodes to match, and wait for the acknowledgements.
+
+        A process that hangs gets the faults when it resumes. Raises FaultError if the supervisor fails, or if a node
+        that it starts does not report in time.
+        """
         version = self._state.version + 1
         faults = {id_: entry.fault for id_, entry in self._active.items()}
-        self._state = FaultState(version, faults, self._nodes, frozenset(self._iterators))
+        self._state = FaultState(version, faults, self._nodes, frozenset(self._expired_iterators))
         for session in self._sessions:
             session.sender.wake()
-        started = await self._stop_nodes()
+        started = await self._apply_node_faults()
 
         def starting() -> frozenset[str]:
+            """Return the nodes that were started again, are meant to run, and have not acknowledged yet."""
             running = {each.name for each in self._sessions if each.acknowledged >= version}
             return started - running - self._stopped.killed - self._stopped.frozen
 
-        def acknowledged() -> bool:
+        def all_acknowledged() -> bool:
             stopped = self._stopped.killed | self._stopped.frozen
             return all(each.acknowledged >= version or each.name in stopped for each in self._sessions)
 
-        await self._until(acknowledged, ACKNOWLEDGE_SECONDS)
-        await self._until(lambda: not starting(), NODE_START_SECONDS)
+        await self._wait_until(all_acknowledged, ACKNOWLEDGE_TIMEOUT_S)
+        await self._wait_until(lambda: not starting(), NODE_START_TIMEOUT_S)
         if late := starting():
-            raise FaultError(f"The node {min(late)} has not started within {NODE_START_SECONDS:g} s; see its log.")
+            raise FaultError(f"The node {min(late)} has not started within {NODE_START_TIMEOUT_S:g} s; see its log.")
 
-    async def _stop_nodes(self) -> frozenset[str]:
-        """Have the supervisor follow the faults. Returns the nodes that it starts."""
+    async def _apply_node_faults(self) -> frozenset[str]:
+        """Have the supervisor kill, freeze and start nodes as the faults demand.
+
+        Return the killed nodes that it starts.
+        """
         async with self._supervising:
             killed = frozenset(str(fault.node) for fault in self._state.of_kind("kill", "restart"))
             frozen = frozenset(str(fault.node) for fault in self._state.of_kind("freeze"))
@@ -225,14 +258,16 @@ class FaultController:
                 self._sessions_changed.set()
             return before.killed - killed
 
-    async def _until(self, holds: Callable[[], bool], seconds: float) -> None:
+    async def _wait_until(self, condition: Callable[[], bool], timeout_s: float) -> None:
+        """Wait until `condition` holds, checking it whenever a session changes. A timeout returns without an error."""
         with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                while not holds():
+            async with asyncio.timeout(timeout_s):
+                while not condition():
                     self._sessions_changed.clear()
                     await self._sessions_changed.wait()
 
     async def _serve_agent(self, stream: Stream) -> None:
+        """Serve one agent's stream: send it each new state, and record the versions that it acknowledges."""
         if (message := await stream.receive()) is None:
             return
         hello = msgspec.json.decode(message, type=messages.AgentHello)
@@ -241,6 +276,7 @@ class FaultController:
         sent: FaultState | None = None
 
         def unsent() -> list[bytes]:
+            """Return the current state as a message, unless this agent has been sent it already."""
             nonlocal sent
             before, sent = sent, self._state
             return [] if before is sent else [msgspec.json.encode(sent)]

@@ -1,4 +1,9 @@
-"""Keeps the job records current: starts and ends index jobs, saves reported progress, and prunes old jobs. Pure."""
+"""Keeps the job records current: starts and ends index jobs, saves reported progress, and prunes old jobs. Pure.
+
+A job is the catalog record of a long task, such as an index backfill. Its progress is kept in *parts*, here one for
+each partition. Auto-admin's leader calls `with_current_jobs` periodically, and `with_index_jobs` when a table is
+updated. Both only compute a catalog change, which the caller commits.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +29,11 @@ from trizone.cluster.features import Feature
 from trizone.cluster.wire import node_pb2
 
 _HASH_BYTES = 16
+"""A row key begins with this many bytes of the hash of its partition key."""
 
 
 def with_index_jobs(catalog: Catalog, change: CatalogChange, now: float) -> CatalogChange:
-    """`change` with a job for each index that it adds to an existing table."""
+    """Return `change` extended by a job for each index that it adds to an existing table."""
     if not catalog.topology.enabled(Feature.CATALOG_RECORDS):
         return change
     jobs = dict(_missing_index_jobs(catalog.topology, change.update.tables, now))
@@ -35,7 +41,10 @@ def with_index_jobs(catalog: Catalog, change: CatalogChange, now: float) -> Cata
 
 
 def with_current_jobs(catalog: Catalog, view: View, now: float) -> CatalogChange | None:
-    """The change that brings all jobs up to date, if one is needed. `now` is wall-clock time."""
+    """Return the change that brings all jobs up to date with the nodes' reports in `view`, or None if they are.
+
+    `now` is wall-clock time.
+    """
     topology = catalog.topology
     if not topology.enabled(Feature.CATALOG_RECORDS):
         return None
@@ -43,23 +52,27 @@ def with_current_jobs(catalog: Catalog, view: View, now: float) -> CatalogChange
     changed: dict[str, Job | None] = dict(_missing_index_jobs(topology, topology.tables.values(), now))
     for job_id, job in jobs.items():
         if job.running and job.kind == INDEX_JOB:
-            changed[job_id] = _index_job(job_id, job, topology, view, now)
+            changed[job_id] = _updated_index_job(job_id, job, topology, view, now)
         elif job.running and (parts := _reported_parts(job_id, topology.partitions_of(job.table), view)):
             changed[job_id] = job.with_progress(parts)
         elif not job.running and len(job.parts) > 1:
-            changed[job_id] = _summed(job)
-    return with_records(catalog, JOBS, changed | dict.fromkeys(_expired(jobs, now)))
+            changed[job_id] = _with_parts_summed(job)
+    return with_records(catalog, JOBS, changed | dict.fromkeys(_expired_job_ids(jobs, now)))
 
 
 def _missing_index_jobs(topology: Topology, tables: Iterable[CatalogTable], now: float) -> Iterator[tuple[str, Job]]:
+    """Yield the id and a new job for each index that is being added to an existing table and has no job yet."""
     for table in (record.table for record in tables if record.table.status != "CREATING"):
         for index in table.derived_indexes:
             if index.status == "CREATING" and JOBS.get(topology.records, index_job_id(index.table)) is None:
                 yield index_job_id(index.table), Job(INDEX_JOB, table.id, f"{table.name}/{index.name}", now)
 
 
-def _index_job(job_id: str, job: Job, topology: Topology, view: View, now: float) -> Job:
-    """Its parts are the table's current partitions. One without a leader keeps its saved progress."""
+def _updated_index_job(job_id: str, job: Job, topology: Topology, view: View, now: float) -> Job:
+    """Return the job with current progress: completed once its index is no longer CREATING, cancelled if that is gone.
+
+    Its parts are the table's current partitions. One without a leader keeps its saved progress.
+    """
     table = topology.live_table(job.table)
     indexes = table.derived_indexes if table else ()
     index = next((each for each in indexes if index_job_id(each.table) == job_id), None)
@@ -80,13 +93,17 @@ def _index_job(job_id: str, job: Job, topology: Topology, view: View, now: float
 
 
 def _items_filled(job_id: str, partition: Partition, report: node_pb2.ReplicaReport) -> int:
-    """An estimate from the backfill's place in the hash range, over which items are spread evenly."""
-    reached = next((progress.checkpoint for progress in report.jobs if progress.job == job_id), b"")
-    low, high, at = (int.from_bytes(key[:_HASH_BYTES]) for key in (partition.low, partition.high, reached))
-    return report.items * (min(max(at, low), high) - low) // max(1, high - low)
+    """Estimate how many of the partition's items are backfilled, from the checkpoint's place in the hash range.
+
+    Items are spread evenly over that range.
+    """
+    checkpoint = next((progress.checkpoint for progress in report.jobs if progress.job == job_id), b"")
+    low, high, reached = (int.from_bytes(key[:_HASH_BYTES]) for key in (partition.low, partition.high, checkpoint))
+    return report.items * (min(max(reached, low), high) - low) // max(1, high - low)
 
 
 def _reported_parts(job_id: str, partitions: Iterable[Partition], view: View) -> dict[str, PartProgress]:
+    """Return the progress that the partitions' leaders report for the job, by partition id."""
     return {
         str(partition.id): PartProgress(progress.done, progress.total, progress.finished, progress.checkpoint)
         for partition in partitions
@@ -96,13 +113,15 @@ def _reported_parts(job_id: str, partitions: Iterable[Partition], view: View) ->
     }
 
 
-def _summed(job: Job) -> Job:
+def _with_parts_summed(job: Job) -> Job:
+    """Return an ended job with its parts merged into one, which keeps its record small."""
     parts = job.parts.values()
     done, total = sum(part.done for part in parts), sum(part.total for part in parts)
     return replace(job, parts={"all": PartProgress(done, total, all(part.finished for part in parts))})
 
 
-def _expired(jobs: Mapping[str, Job], now: float) -> Iterator[str]:
+def _expired_job_ids(jobs: Mapping[str, Job], now: float) -> Iterator[str]:
+    """Yield the ended jobs to delete: those that are too old, or beyond the newest `ENDED_JOBS_MAX` of their kind."""
     kept: Counter[str] = Counter()
     for job_id, job in sorted(jobs.items(), key=lambda pair: (-pair[1].ended, pair[0])):
         if not job.running:

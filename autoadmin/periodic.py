@@ -1,4 +1,8 @@
-"""Runs the leader's periodic catalog changes."""
+"""Runs the catalog changes that depend on time, such as job progress and auto scaling, on auto-admin's leader.
+
+A task (`Make`) is a function from the current catalog to a change, or to None if there is nothing to do. service.py
+assembles the tasks and starts the loop on every member; `Control` commits the changes.
+"""
 
 from __future__ import annotations
 
@@ -15,34 +19,43 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import AutoAdminSettings
 
 INTERVAL_S, INTERVAL_MAX_S = 1.0, 4.0
-PAUSES = 100
-"""With many tables the interval grows to this multiple of the time that the tasks compute."""
+INTERVAL_PER_COMPUTE_TIME = 100
+"""With many tables the interval grows to this multiple of the last round's compute time, up to `INTERVAL_MAX_S`."""
 
 
 async def run_periodically(control: Control, adoption: Adoption, clock: Clock, tasks: Sequence[Make]) -> None:
-    """Give each task one turn per interval while this member leads, until cancelled."""
-    spent = 0.0
+    """Run each task once per interval and commit its change, until cancelled.
 
-    def timed(make: Make, catalog: Catalog) -> CatalogChange | None:
-        nonlocal spent
+    Tasks are skipped while this member does not lead, or still has to recover a lost catalog from the storage nodes
+    (`adoption.needed`).
+    """
+    compute_s = 0.0
+
+    def timed(task: Make, catalog: Catalog) -> CatalogChange | None:
+        """Run the task, and add its duration to `compute_s`."""
+        nonlocal compute_s
         began = clock.boottime()
-        change = make(catalog)
-        spent += clock.boottime() - began
+        change = task(catalog)
+        compute_s += clock.boottime() - began
         return change
 
     while True:
-        await asyncio.sleep(min(max(INTERVAL_S, PAUSES * spent), INTERVAL_MAX_S))
-        spent = 0.0
-        for make in tasks:
+        await asyncio.sleep(min(max(INTERVAL_S, INTERVAL_PER_COMPUTE_TIME * compute_s), INTERVAL_MAX_S))
+        compute_s = 0.0
+        for task in tasks:
             if control.serving and not adoption.needed:
-                await control.attempt(partial(timed, make))
+                await control.attempt(partial(timed, task))
 
 
 def capacity_tasks(admission: Admission, settings: AutoAdminSettings, clock: Clock) -> list[Make]:
-    """Auto scaling and warm throughput, by the consumption that `admission` measures."""
+    """Return the tasks that depend on the consumption that `admission` measures.
+
+    They expire admission's old state, apply auto scaling, and raise the warm throughput of on-demand tables.
+    """
     peaks = PeakTracker(settings.warm_throughput_delay)
 
     def minutes(table: int) -> list[Units]:
+        """Return the table's consumption in each finished minute, oldest first."""
         return admission.consumption.minutes(table, clock.boottime())
 
     return [

@@ -1,4 +1,12 @@
-"""Finishes one table's backups: reads each one back, writes its manifest, and records its deletion."""
+"""Completes one table's backups: verifies each by reading it back, writes its manifest, and records its deletion.
+
+A backup is a moment in the table's archived history. Its *contents* are the *runs* (immutable objects of sorted rows)
+that restore that moment: those of a snapshot, and those with the changes between the snapshot and the moment. The
+backup's own manifest lists them, so that they stay when the table's manifest drops them.
+
+A *system backup* is the one taken when a table is deleted; only such a backup has `expires` set. A *parent* is the
+archive folder from which this cluster's history forked, after a rollback or a copy of the cluster.
+"""
 
 from __future__ import annotations
 
@@ -28,15 +36,20 @@ from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.keys import next_key
 
 TRY_AGAIN_S: Final = 600.0
-READ_SPEED: Final = 4
+"""How long a backup that failed is skipped, and listed as a problem, before the next attempt."""
+READ_SPEEDUP: Final = 4
 """Reading back takes no work of the storage nodes, so it may be this much faster than a snapshot."""
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass
-class _Reading:
-    """A backup's items are counted up to `position`. `pages` is None after an error."""
+class _Verification:
+    """The progress of reading one moment's contents back.
+
+    `items` counts the items below the row key `position`. `pages` is the suspended reader; it is None at first and
+    after an error, and the next step then opens a new one at `position`.
+    """
 
     snapshot: TableSnapshot | None
     """None if the table's manifest does not cover the backup."""
@@ -49,52 +62,62 @@ class _Reading:
 
 
 class BackupKeeper:
-    """Every coroutine raises as the claim does."""
+    """Works on one table's backups in small steps. The table's `TableArchiver` calls `step` in its loop.
+
+    Every coroutine may raise the errors of `FolderClaim`.
+    """
 
     def __init__(self, writer: TableWriter, sweeper: Sweeper, context: ArchiverContext) -> None:
         self._writer = writer
         self._folder = writer.folder
         self._sweeper = sweeper
         self._context = context
-        self._reading: _Reading | None = None
+        self._verification: _Verification | None = None
+        # The id of the backup that is being adopted (see `_adopt`), and the runs that are left to copy.
         self._adopting: tuple[str, list[Run]] | None = None
+        # By backup id: the boot time of its last failure, and the message for the operator.
         self._failures: dict[str, tuple[float, str]] = {}
         self.is_busy = False
+        """Whether the last step found work, so that the next one should follow without a pause."""
 
     @property
     def in_use(self) -> Sequence[Run]:
-        """The runs of the backup that is being read."""
-        return self._reading.contents.runs if self._reading else ()
+        """The runs of the backup that is being verified, which the sweeper must not delete."""
+        return self._verification.contents.runs if self._verification else ()
 
     @property
     def problems(self) -> list[str]:
-        """About the backups that failed lately."""
+        """A message for the operator about each backup that failed in the last `TRY_AGAIN_S`."""
         now = self._context.clock.boottime()
         return [text for at, text in self._failures.values() if now - at < TRY_AGAIN_S]
 
-    def due(self, backups: dict[str, Backup]) -> dict[str, Backup]:
-        """Without those that failed lately."""
+    def without_failed(self, backups: dict[str, Backup]) -> dict[str, Backup]:
+        """Return the backups to process, skipping those whose recent failure is still remembered."""
         return {key: backup for key, backup in backups.items() if key not in self._failures}
 
     async def close(self) -> None:
-        """Stop reading."""
-        reading, self._reading = self._reading, None
+        """Abandon the verification in progress, if any, and close its reader."""
+        reading, self._verification = self._verification, None
         if reading is not None and reading.pages is not None:
             await reading.pages.aclose()
 
     async def step(self, needs: Needs) -> None:
-        """Do about one run's worth of work. New backups go first."""
+        """Record deletions, and then do about one run's worth of work. New backups go before those to adopt."""
         self.is_busy = False
         if needs.deleted:
             await self._record_deletions(needs.deleted)
-        if needs.creating or needs.unlisted or self._reading or self._failures:
+        if needs.creating or needs.unlisted or self._verification or self._failures:
             now = self._context.clock.boottime()
             self._failures = {key: each for key, each in self._failures.items() if now - each[0] < TRY_AGAIN_S}
-            creating, unlisted = self.due(needs.creating), self.due(needs.unlisted)
+            creating, unlisted = self.without_failed(needs.creating), self.without_failed(needs.unlisted)
             with contextlib.suppress(NoRoomToCopyError):
-                self.is_busy = await self._finish(creating) or await self._adopt(unlisted)
+                self.is_busy = await self._verify_next(creating) or await self._adopt(unlisted)
 
     async def _record_deletions(self, deleted: dict[str, str]) -> None:
+        """Start the grace period of the deleted backups' manifests, and remove the deletion records from the catalog.
+
+        `deleted` maps backup ids to the names of their manifests.
+        """
         await self._writer.claim.renew()
         stored = await self._folder.backup_names()
         for name in deleted.values():
@@ -103,23 +126,27 @@ class BackupKeeper:
         await self._context.control.change(lambda old: with_records(old, DELETED_BACKUPS, dict.fromkeys(deleted)))
         self._sweeper.soon()
 
-    async def _finish(self, creating: dict[str, Backup]) -> bool:
-        """Work on the earliest moment that the manifest covers, or never will. Returns whether there was work."""
+    async def _verify_next(self, creating: dict[str, Backup]) -> bool:
+        """Advance the verification of the unfinished backups with the earliest moment. Return whether there was work.
+
+        Backups of the same moment share one verification. A user's backup waits until the table's manifest covers its
+        moment. A system backup does not wait: its table is deleted, so no more changes will arrive.
+        """
         by_time: dict[int, dict[str, Backup]] = {}
         for key, backup in creating.items():
             if backup.source is not None and (backup.expires or self._writer.saved.covers(backup.source.period)):
                 by_time.setdefault(backup.source.period.last, {})[key] = backup
-        if self._reading is not None and self._reading.contents.time not in by_time:
+        if self._verification is not None and self._verification.contents.time not in by_time:
             await self.close()
-        if self._reading is None and not (by_time and await self._begin(min(by_time), by_time[min(by_time)])):
+        if self._verification is None and not (by_time and await self._pick_runs(min(by_time), by_time[min(by_time)])):
             return False
-        if (reading := self._reading) is not None:
+        if (reading := self._verification) is not None:
             backups = by_time[reading.contents.time]
             if reading.snapshot is not None and reading.contents.keys is not None:  # the table may have a new key
                 reading.contents = replace(reading.contents, keys=self._writer.saved.keys)
             try:
                 if await self._copy_inherited(reading) and await self._read(reading):
-                    await self._judge(reading, backups)
+                    await self._check_count_and_publish(reading, backups)
             except ArchiveDamagedError as error:
                 await self.close()
                 if reading.snapshot is None:
@@ -127,17 +154,22 @@ class BackupKeeper:
                 else:
                     await self._writer.record_damage(error.name)
             except CorruptItem:
-                await self._distrust(reading, backups, "an item fails its checksum")
+                await self._reject_snapshot(reading, backups, "an item fails its checksum")
         return True
 
-    async def _begin(self, time: int, backups: dict[str, Backup]) -> bool:
-        """Choose the runs, or give up. Returns False if it waits for a new snapshot, from which changes are undone."""
+    async def _pick_runs(self, time: int, backups: dict[str, Backup]) -> bool:
+        """Start a verification from undamaged runs that restore `time`. Return False to wait for a new snapshot.
+
+        The snapshot that normally restores `time` is tried first. Later ones come next, whose newer changes are undone,
+        and then earlier ones, if the archive no longer follows the table. If none is usable and no new one is expected,
+        system backups move to the last intact moment. Failing that, the backups fail, and users' backups are deleted.
+        """
         saved = self._writer.saved
         if saved.snapshot_for(time) is None:
-            await self._begin_uncovered(time, backups)
+            await self._use_backup_manifest(time, backups)
             return True
         is_followed = bool(saved.cursors) and saved.origin <= time
-        must_be_sealed = is_followed and saved.keys is not None and saved.sealed_since <= time
+        must_be_encrypted = is_followed and saved.keys is not None and saved.sealed_since <= time
         later = [each for each in saved.snapshots if each.first > time and saved.origin <= time]
         earlier = [] if is_followed else saved.fallbacks_for(time)
         for snapshot in filter(None, (saved.snapshot_for(time), *later, *earlier)):
@@ -148,29 +180,34 @@ class BackupKeeper:
             except ArchiveDamagedError as error:
                 await self._writer.record_damage(error.name)
                 continue
-            if must_be_sealed and not all(run.is_sealed for run in contents.runs):
+            if must_be_encrypted and not all(run.is_sealed for run in contents.runs):
                 continue  # an encrypted table's backup waits for an encrypted snapshot
             if {run.name for run in contents.runs}.isdisjoint(saved.damaged):
-                self._reading = _Reading(snapshot, contents)
+                self._verification = _Verification(snapshot, contents)
                 return True
         saved = self._writer.saved
         if is_followed and (saved.through < saved.damaged_at or needs_snapshot(saved, 0)):
             return False
-        system = {key: backup for key, backup in backups.items() if backup.expires}
-        if system and (intact := await self._last_intact(time)) is not None:
-            await self._change({key: backup.moved_to(intact) for key, backup in system.items()})
+        system_backups = {key: backup for key, backup in backups.items() if backup.expires}
+        if system_backups and (intact := await self._last_intact(time)) is not None:
+            await self._update_catalog({key: backup.moved_to(intact) for key, backup in system_backups.items()})
             return True
         self._fail_all(backups)
-        await self._change({key: None for key, backup in backups.items() if not backup.expires})
+        await self._update_catalog({key: None for key, backup in backups.items() if not backup.expires})
         return True
 
-    async def _begin_uncovered(self, time: int, backups: dict[str, Backup]) -> None:
-        """A system backup, which a parent may have finished, or may finish before the next attempt."""
+    async def _use_backup_manifest(self, time: int, backups: dict[str, Backup]) -> None:
+        """Start a verification from a system backup's own manifest, because the table's manifest lacks its moment.
+
+        A parent may have finished this backup. If not, it fails for now: the parent may finish it before the next
+        attempt.
+        """
         try:
-            self._reading = _Reading(None, (await self._folder.backup(names.backup_name(min(backups), time))).contents)
+            stored = await self._folder.backup(names.backup_name(min(backups), time))
         except ArchiveDamagedError:
             self._fail_all(backups)
         else:
+            self._verification = _Verification(None, stored.contents)
             self._sweeper.forget()  # the copies of an earlier attempt are needed again
 
     def _fail_all(self, backups: dict[str, Backup]) -> None:
@@ -178,46 +215,56 @@ class BackupKeeper:
             self._fail(key, "cannot be finished, because objects that it needs are damaged")
 
     async def _last_intact(self, time: int) -> ArchivedPeriod | None:
-        """The last moment before `time` that avoids the known damage, if damage rules out `time`."""
+        """Return the last moment before `time` that avoids the known damage, if damage rules out `time`."""
         check = TableCheck(self._folder, read_data=False)
         check.damage = {self._folder.data + name: DAMAGED for name in self._writer.saved.damaged}
         return await check.last_intact_before(time)
 
-    async def _copy_inherited(self, reading: _Reading) -> bool:
-        """Returns whether this history's folder has all runs."""
+    async def _copy_inherited(self, reading: _Verification) -> bool:
+        """Copy some of the runs that only a parent's folder has. Return whether this history's folder has all now."""
         if reading.uncopied is None:
             reading.uncopied = await self._uncopied(reading.contents)
         return await self._copy_some(reading.uncopied)
 
     async def _uncopied(self, contents: Contents) -> list[Run]:
+        """Return the runs of `contents` that this history's folder lacks; none if the history has no parent."""
         if self._writer.claim.fork is None:
             return []
         own = set(await names_in(self._folder.store, self._folder.data, names.OBJECT))
         return [run for run in contents.runs if run.name not in own]
 
     async def _copy_some(self, runs: list[Run]) -> bool:
-        """Copy the last runs, and remove them from the list. Returns whether it is empty."""
+        """Copy runs from the end of the list, and remove them from it. Return whether it is empty."""
         if size := await self._writer.copy_some(runs):
             await self._context.pace(size)
         return not runs
 
-    async def _read(self, reading: _Reading) -> bool:
-        """Read the items as a restore would, which checks every checksum. Returns whether they are all read."""
+    async def _read(self, reading: _Verification) -> bool:
+        """Read about one run's worth of items as a restore would, checking every checksum.
+
+        Return whether all are read.
+        """
         pages = reading.pages or items_at(self._folder, reading.contents, KeyRange(reading.position, ALL_KEYS.high))
         reading.pages, size = None, 0
         async for page in pages:
             reading.position, reading.items = next_key(page[-1].key), reading.items + len(page)
             if (size := size + sum(item.size for item in page)) >= manifests.RUN_BYTES:
                 reading.pages = pages
-                await self._context.pace(size // READ_SPEED)
+                await self._context.pace(size // READ_SPEEDUP)
                 return False
         return True
 
-    async def _judge(self, reading: _Reading, backups: dict[str, Backup]) -> None:
-        """A snapshot from after the backup's moment has passed the stores' row sums, which outweigh their counts."""
+    async def _check_count_and_publish(self, reading: _Verification, backups: dict[str, Backup]) -> None:
+        """Mark the backups as available if the items that were read match the table's count; else reject the snapshot.
+
+        The count is ignored for a snapshot from after the backup's moment. Such a snapshot has passed the stores' row
+        sums, which are stronger evidence than their counts.
+        """
+        # The exact counts that differ from what was read.
         counts = {backup.items for backup in backups.values() if backup.exact} - {reading.items}
         if counts and (reading.snapshot is None or reading.snapshot.first <= reading.contents.time):
-            await self._distrust(reading, backups, f"it has {reading.items} items, and the table had {min(counts)}")
+            reason = f"it has {reading.items} items, and the table had {min(counts)}"
+            await self._reject_snapshot(reading, backups, reason)
             return
         contents = replace(reading.contents, items=reading.items)
         await self._writer.claim.renew()
@@ -225,10 +272,14 @@ class BackupKeeper:
             key: await self._publish(key, replace(backup, items=reading.items), contents)
             for key, backup in backups.items()
         }
-        await self._change(finished)
+        await self._update_catalog(finished)
         await self.close()
 
-    async def _distrust(self, reading: _Reading, backups: dict[str, Backup], reason: str) -> None:
+    async def _reject_snapshot(self, reading: _Verification, backups: dict[str, Backup], reason: str) -> None:
+        """Abandon a verification that gave wrong items, mark its snapshot as unusable, and request a new snapshot.
+
+        If the contents came from the backup's own manifest, there is no snapshot to replace, and the backups fail.
+        """
         await self.close()
         if reading.snapshot is None:
             self._fail_all(backups)
@@ -239,7 +290,7 @@ class BackupKeeper:
         await self._writer.save(replace(saved, damaged_at=saved.clock + 1, miscounted=miscounted))
 
     async def _publish(self, key: str, backup: Backup, contents: Contents) -> Backup:
-        """Write the backup's manifest, and return the record that names it."""
+        """Write the backup's manifest if the feature level allows it, and return the finished catalog record."""
         claim, folder = self._writer.claim, self._folder
         if contents.keys is not None:  # a restore gives the new table the key that the record names
             backup = replace(backup, table=replace(backup.table, sse_key=contents.keys.chosen))
@@ -252,11 +303,16 @@ class BackupKeeper:
         return finished
 
     def _source(self, key: str, time: int) -> ArchivedPeriod:
+        """Return the place in this history's folder from which the backup with the id `key` is restored."""
         source = ArchivedPeriod.at(self._folder.root, self._folder.table, time)
         return replace(source, backup=names.backup_name(key, time)) if self._writer.claim.has_histories else source
 
     async def _adopt(self, unlisted: dict[str, Backup]) -> bool:
-        """Give a backup of release 288832b its manifest, or copy one from a parent. Returns whether there was work."""
+        """Do one step of adopting a finished backup that has no manifest in this folder. Return whether there was work.
+
+        Such a backup was made by release 288832b, which wrote no backup manifests, or is inherited from a parent. It
+        gets a manifest and copies of its runs, and its catalog record then points here.
+        """
         if self._adopting is None or self._adopting[0] not in unlisted:
             self._adopting = None
             if not unlisted:
@@ -269,11 +325,14 @@ class BackupKeeper:
                 return True
         key, runs = self._adopting
         if await self._copy_some(runs) and (source := unlisted[key].source) is not None:
-            await self._change({key: replace(unlisted[key], source=self._source(key, source.period.last))})
+            await self._update_catalog({key: replace(unlisted[key], source=self._source(key, source.period.last))})
         return True
 
     async def _begin_adoption(self, key: str, backup: Backup) -> list[Run]:
-        """Write the manifest first, so that no sweep takes the copies. Returns the runs to copy."""
+        """Write the backup's manifest, and return the runs to copy.
+
+        The manifest goes first, so no sweep takes the copies.
+        """
         assert backup.source is not None
         folder, contents = self._folder, None
         self._sweeper.forget()
@@ -285,8 +344,10 @@ class BackupKeeper:
         return await self._uncopied(contents)
 
     def _fail(self, key: str, text: str) -> None:
+        """Log that the backup failed, and skip it for `TRY_AGAIN_S`. `text` continues the sentence "the backup KEY"."""
         _log.error("the backup %s %s", key, text)
         self._failures[key] = self._context.clock.boottime(), f"the backup {key} {text}"
 
-    async def _change(self, backups: Mapping[str, Backup | None]) -> None:
+    async def _update_catalog(self, backups: Mapping[str, Backup | None]) -> None:
+        """Replace the backups' catalog records; None deletes one. Backups that were deleted meanwhile stay deleted."""
         await self._context.control.change(lambda catalog: with_changed_backups(catalog, backups))

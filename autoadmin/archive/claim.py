@@ -1,10 +1,16 @@
-"""One leader's right to write the folder of the cluster's history.
+"""Fences writes to the archive, so that only the current leader of the original cluster writes its folder.
+
+Each leader of auto-admin takes a *claim* on the folder of the cluster's history before it archives anything. A
+*renewal* raises the claim's *step*, a counter that is part of the names of the objects written afterwards. The empty
+object `marker` shows that the folder is the real one and not, say, an empty mount point.
 
 Object names begin with the catalog version of the claim, so a later leader's sort last. A manifest counts only if the
 writer's lease outlasts the upload: the next leader then finds it. No object store has to offer compare-and-set.
 
 Each claim and each renewal goes into the catalog first and into `claims/` second. So the archive can have one that the
 catalog lacks only if the cluster was rolled back, or a copy of it has written there. The cluster then forks.
+
+To *fork* is to go on in a new folder, whose *parent* is the old one.
 """
 
 from __future__ import annotations
@@ -32,67 +38,80 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
 
 CLAIMS_KEPT = 64
-CHECKED_S: Final = 1.0
-"""How long a look at the marker or the claims counts as recent."""
+"""How many of the latest claims the catalog remembers."""
+CHECK_INTERVAL_S: Final = 1.0
+"""How long the result of checking the marker, the claims or the pins is reused."""
 
 
 class DivergedError(Exception):
     """The folder holds what another copy of the cluster wrote. The text says how that showed."""
 
 
-class _Shared:
-    """Work that many callers need to have begun after their call. Those who wait share one run."""
+class _CoalescedWork:
+    """Runs a coroutine function for concurrent callers, one run at a time. Callers that wait share the next run."""
 
     def __init__(self, work: Callable[[], Awaitable[None]], clock: Clock) -> None:
         self._work = work
         self._clock = clock
         self._lock = asyncio.Lock()
-        self._begun = self._done = 0
-        self._done_at = float("-inf")
+        self._runs_started = self._last_good_run = 0
+        self._last_good_run_at = float("-inf")
 
-    async def now(self) -> None:
-        begun = self._begun
+    async def run(self) -> None:
+        """Return once a run that began after this call has succeeded.
+
+        The error of a run goes to the caller that made it.
+        """
+        started_before_call = self._runs_started
         async with self._lock:
-            if self._done <= begun:
-                self._begun, at = self._begun + 1, self._clock.boottime()
+            if self._last_good_run <= started_before_call:
+                self._runs_started, at = self._runs_started + 1, self._clock.boottime()
                 await self._work()
-                self._done, self._done_at = self._begun, at
+                self._last_good_run, self._last_good_run_at = self._runs_started, at
 
-    async def recently(self, seconds: float) -> None:
-        if self._clock.boottime() - self._done_at > seconds:
-            await self.now()
+    async def run_unless_recent(self, seconds: float) -> None:
+        """Call `run`, unless the last successful run began within `seconds`."""
+        if self._clock.boottime() - self._last_good_run_at > seconds:
+            await self.run()
 
 
 class FolderClaim:
-    """Names and writes objects. Its coroutines raise ObjectStoreError, DivergedError and the errors of `Control`."""
+    """One leader's claim on the archive folder: names new objects, writes them, and checks that it still may.
+
+    All table archivers of one term of leadership share it. Its coroutines raise ObjectStoreError, DivergedError and the
+    errors of `Control`.
+    """
 
     def __init__(self, store: ObjectStore, control: Control, clock: Clock, root: ArchiveRoot) -> None:
         self.store = store
         self.root = root.name
         self.fork = root.fork
         self.divergence = ""
-        """Once this is set, the claim writes nothing more."""
+        """The evidence that another copy of the cluster wrote the folder. Once set, the claim writes nothing more."""
         self.has_histories = control.topology.enabled(Feature.ARCHIVE_HISTORIES)
-        """Below that level, an older version may lead next, and would drop the claims from the catalog."""
+        """Whether claims are recorded. Below that feature level, an older version may lead next, and would drop them
+        from the catalog.
+        """
         self.pins = Pins(store, clock, root)
         self._control = control
         self._prefix = names.root_prefix(root.name)
-        self._name = ""
+        self._name = ""  # of this claim; set by `take`
         self._step = 0
         self._numbers = itertools.count()
-        self._recorded: list[str] = []
-        self._renewed_at = (0, 0)
-        self._marker = _Shared(self._find_marker, clock)
-        self._claims = _Shared(self._compare_claims, clock)
-        self._pin_look = _Shared(self.pins.look, clock)
-        self._renewal = _Shared(self._renew, clock)
+        self._stored_claims: list[str] = []  # the names in `claims/` at the last listing
+        self._renewed_at = (0, 0)  # the catalog's epoch and version right after the last claim or renewal
+        self._marker = _CoalescedWork(self._find_marker, clock)
+        self._claims = _CoalescedWork(self._compare_claims, clock)
+        self._pin_listing = _CoalescedWork(self.pins.look, clock)
+        self._renewal = _CoalescedWork(self._renew, clock)
 
     @property
     def _record(self) -> ArchiveRoot:
+        """The catalog's current record of the archive folder, with the latest claims."""
         return ROOTS.get(self._control.topology.records, OWN) or ArchiveRoot(self.root)
 
     async def take(self, location: str, random: RandomSource) -> None:
-        """Claim the folder, and create it on first use.
+        """Claim the folder, and create it on first use. `location` is the setting `archive`.
 
         A changed location may be a mistake, and starting over there would end every recovery window. So it gets a
         marker only if no table needs the archive.
@@ -117,56 +136,68 @@ class FolderClaim:
         await self._record_step(0)
 
     def next_name(self) -> str:
-        """A name above all earlier ones."""
+        """Return a name for a new object, which sorts after all earlier ones."""
         return names.object_name(self._name, next(self._numbers), self._step)
 
     def wrote(self, name: str) -> bool:
-        """Whether the object is of this claim."""
+        """Return whether the object was written under this claim."""
         return names.claim_of(name) == self._name
 
     def knows(self, name: str) -> bool:
-        """Whether the object can be of this history: of a claim in the catalog, or older than all of those."""
+        """Return whether the object can be of this history: its claim is in the catalog, or older than all there."""
         root = self._record
         return root.lists(name) or self.wrote(name) or names.claim_of(name) < min(root.steps, default=self._name)
 
     def inherits(self, name: str) -> bool:
-        """Whether an object in a parent's folder was written before the histories parted."""
+        """Return whether an object in a parent's folder was written before the histories parted."""
         return self._record.lists(name) if names.step_of(name) is not None else self.knows(name)
 
     def diverge(self, reason: str) -> NoReturn:
-        """Give up the folder."""
+        """Stop writing the folder for good, because another copy of the cluster has written it.
+
+        Raises DivergedError.
+        """
         self.divergence = self.divergence or reason
         raise DivergedError(self.divergence)
 
     async def put(self, key: str, data: bytes) -> None:
-        """Write an object and read it back."""
+        """Check the claim, write an object and read it back.
+
+        If it differs, delete it and raise StoreUnavailableError.
+        """
         await self.check()
         await self.store.put(key, data)
         if await self.store.get(key) != data:
             await self.store.delete(key)
             raise StoreUnavailableError(f"The archive returned other bytes than were written to {key}")
 
-    async def check(self, *, fresh: bool = False, within_s: float = CHECKED_S) -> None:
-        """Check that this is the cluster's folder, that no copy of the cluster has claimed it, and the lease."""
-        for look in (self._marker, self._claims):
-            await (look.now() if fresh else look.recently(within_s))
+    async def check(self, *, fresh: bool = False, within_s: float = CHECK_INTERVAL_S) -> None:
+        """Raise unless the folder has its marker, no copy of the cluster has claimed it, and this member has the lease.
+
+        The archive is read again only if the last result is older than `within_s`, or if `fresh` is set.
+        """
+        for verification in (self._marker, self._claims):
+            await (verification.run() if fresh else verification.run_unless_recent(within_s))
         if self.divergence:
             raise DivergedError(self.divergence)
         if not self._control.newest:
             raise NotLeader
 
     async def check_upload(self) -> None:
-        """As `check`, after an upload that must not have gone to an empty mount point."""
-        await self._marker.now()
+        """Run `check` after an upload, reading the marker anew in case the upload went to an empty mount point."""
+        await self._marker.run()
         await self.check()
 
-    async def look_at_pins(self, within_s: float = CHECKED_S) -> None:
-        """Update `pins.holders`, unless they are that recent."""
-        await self._pin_look.recently(within_s)
+    async def look_at_pins(self, within_s: float = CHECK_INTERVAL_S) -> None:
+        """Update `pins.holders`, the forks that still need this folder, unless that was done in the last `within_s`."""
+        await self._pin_listing.run_unless_recent(within_s)
 
     async def renew(self) -> None:
-        """Make what is written next foreign to every copy of the cluster that lacks the present catalog."""
-        await self._renewal.now()
+        """Raise the claim's step, if the catalog has changed since the last renewal.
+
+        A copy of the cluster that lacks the present catalog then recognises everything written afterwards as foreign.
+        """
+        await self._renewal.run()
 
     async def _renew(self) -> None:
         def renewed(catalog: Catalog) -> CatalogChange | None:
@@ -183,24 +214,35 @@ class FolderClaim:
             self._renewed_at = at
 
     async def _record_step(self, step: int) -> None:
-        """Of two copies that claim at once, at least one then sees the other."""
+        """Store the claim with this step in `claims/`, check for foreign claims, and delete the older entries.
+
+        Writing comes before checking, so of two copies of the cluster that claim at once, at least one sees the other.
+        """
         if self.has_histories:
             own = names.object_name(self._name, next(self._numbers), step)
             await self.store.put(f"{self._prefix}claims/{own}", b"")
             await self.check(fresh=True)
             self._step = step
-            for name in [name for name in self._recorded if name < own]:
+            for name in [name for name in self._stored_claims if name < own]:
                 await self.store.delete(f"{self._prefix}claims/{name}")
 
     async def _compare_claims(self) -> None:
+        """List `claims/`, and diverge if it has a claim that the catalog lacks.
+
+        The catalog keeps only `CLAIMS_KEPT` claims, so older ones prove nothing.
+        """
         recorded = await names_in(self.store, f"{self._prefix}claims/", names.OBJECT)
         root = self._record
-        forgotten = min(root.steps) if len(root.steps) >= CLAIMS_KEPT else ""
-        if not all(root.lists(name) or names.claim_of(name) < forgotten for name in recorded):
+        oldest_kept = min(root.steps) if len(root.steps) >= CLAIMS_KEPT else ""
+        if not all(root.lists(name) or names.claim_of(name) < oldest_kept for name in recorded):
             self.diverge("the archive has a claim that the catalog lacks")
-        self._recorded = recorded
+        self._stored_claims = recorded
 
     async def _find_marker(self) -> None:
+        """Raise StoreUnavailableError if the marker is missing.
+
+        If stored claims identify the folder, write it again.
+        """
         marker = f"{self._prefix}marker"
         try:
             await self.store.get(marker)

@@ -1,4 +1,13 @@
-"""The one task that changes a table's folder in the archive."""
+"""Runs the loop that archives one table. It is the only task that changes the table's folder in the archive.
+
+archiver.py starts one for each table that needs the archive, on auto-admin's leader. Each step reads from the catalog
+what the table needs (`Needs`), copies its new changes, advances a snapshot if one is due, completes backups, and then
+merges, prunes and scrubs objects.
+
+The archive *follows* a table while it copies the table's changes. A *run* is an immutable object of sorted rows, and
+the table's *manifest* lists the runs. A `Cut` is a moment up to which the archive has all changes. After a rollback or
+a copy of the cluster, the history *forks* to a new folder and *inherits* objects from the old one, its *parent*.
+"""
 
 from __future__ import annotations
 
@@ -30,9 +39,13 @@ from trizone.dynamo.errors import ApiError
 IDLE_READS_PER_SECOND: Final = 200
 """In a cluster with more partitions than this, idle tables are polled less often."""
 IDLE_SAVE_MS: Final = 3_600_000
-RETRY_S: Final = 0.25
+"""An idle table's manifest is saved once it is this far behind `TableArchiver.through`."""
+RETRY_INTERVAL_S: Final = 0.25
+"""The pause after a failed step while a caller waits for a flush."""
 SETTLE_S = 10.0
-"""After this long without a change, the spare manifest catches up. Nodes keep the last changes until then."""
+"""After this long without a change, the manifest is written again, so that the spare (the one before it) restores the
+same items. Nodes keep the last changes until then.
+"""
 
 _log = logging.getLogger(__name__)
 
@@ -49,27 +62,27 @@ class TableArchiver:
         self._backups = BackupKeeper(self._writer, self._sweeper, context)
         self._changes: ChangeCopy | None = None
         self._snapshot: SnapshotCopy | None = None
-        self._waiting: list[asyncio.Future[Cut | None]] = []
+        self._flush_waiters: list[asyncio.Future[Cut | None]] = []
         self._woken = asyncio.Event()
-        self._copy_at, self._changed_at = 0.0, float("-inf")
-        self._store_failed = self._deleted = self._verifies = False
+        self._next_copy_at, self._changed_at = 0.0, float("-inf")
+        self._has_logged_failure = self._is_finished = self._must_verify = False
         self.problem = ""
         self.through = int(context.clock.wall() * 1000)
         """The archive has all changes up to this time. It is ahead of the manifest while the table is idle."""
 
     @property
     def manifest(self) -> TableManifest:
-        """What is durable."""
+        """The table's manifest as it was last saved in the archive."""
         return self._writer.saved
 
     @property
     def root(self) -> str:
-        """The history that it writes."""
+        """The name of the history, that is the cluster's folder, that this archiver writes."""
         return self._writer.folder.root
 
     @property
     def size(self) -> int:
-        """The stored bytes of the window and the backups."""
+        """The stored bytes of the recovery window and the backups."""
         return self.manifest.size + self._sweeper.backup_bytes
 
     @property
@@ -84,17 +97,25 @@ class TableArchiver:
 
     @property
     def needs_pin(self) -> bool:
-        """The same, but a backup that is lost already must not keep a parent's space for ever."""
-        return self._inherits(self._backups.due(self._needs().unlisted | self._needs().creating))
+        """Whether the parent's objects must be kept from expiring for this table.
+
+        Unlike `is_inheriting`, it ignores backups that failed: one that is lost must not keep a parent's space for
+        ever.
+        """
+        return self._inherits(self._backups.without_failed(self._needs().unlisted | self._needs().creating))
 
     def _inherits(self, backups: dict[str, Backup]) -> bool:
+        """Return whether the manifest or one of `backups` refers to a parent's folder.
+
+        Until the manifest is open, every table that existed at the fork is assumed to.
+        """
         if not self._writer.is_open:
             return (fork := self._writer.claim.fork) is not None and self._table < fork.next_table
         sources = (backup.source for backup in backups.values())
-        return self.manifest.inherited or any(at and at.root != self.root for at in sources)
+        return self.manifest.inherited or any(source and source.root != self.root for source in sources)
 
     def problems(self) -> Iterator[str]:
-        """For the operator, without the table's name."""
+        """Yield a message for the operator about each current problem. The messages do not name the table."""
         needs, damaged = self._needs(), self.manifest.damaged
         yield from filter(None, (self.problem, *self._backups.problems))
         if self._writer.is_open and (needs.missing_from(self.manifest) or self._sweeper.missing_backups & needs.listed):
@@ -105,33 +126,35 @@ class TableArchiver:
             yield f"damaged objects in data/{self._table}: {', '.join(damaged[:3])}; see trizone archive verify"
 
     def wake(self) -> None:
-        """The table's needs have changed."""
+        """Start the next step without a pause, because the table's needs have changed."""
         self._woken.set()
 
     def flush(self, *, verify: bool = False) -> asyncio.Future[Cut | None]:
-        """A moment that includes all writes acknowledged so far; None if the archive does not follow the table.
+        """Request that all writes acknowledged so far are archived, and return a future for the moment that has them.
 
-        `verify`: also look for damage first, if the table is small.
+        The future gives None if the archive does not follow the table. With `verify`, the step also looks for damage
+        first, if the table is small.
         """
-        self._verifies |= verify
-        self._waiting = [each for each in self._waiting if not each.done()]
-        self._waiting.append(asyncio.get_running_loop().create_future())
+        self._must_verify |= verify
+        self._flush_waiters = [each for each in self._flush_waiters if not each.done()]
+        self._flush_waiters.append(asyncio.get_running_loop().create_future())
         self._woken.set()
-        if self._deleted:
-            _resolve(self._waiting, None)
-        return self._waiting[-1]
+        if self._is_finished:
+            _resolve(self._flush_waiters, None)
+        return self._flush_waiters[-1]
 
     async def run(self) -> None:
         """Work until nothing needs the table any more and its folder is deleted, or until the history forks."""
         try:
-            while not (self._deleted or self._writer.claim.divergence):
+            while not (self._is_finished or self._writer.claim.divergence):
                 await self._attempt()
         finally:
-            self._deleted = True
-            _resolve(self._waiting, None)
+            self._is_finished = True
+            _resolve(self._flush_waiters, None)
             await self._backups.close()
 
     async def _attempt(self) -> None:
+        """Run one step and record its error, if any. Then wait until the next step is due."""
         self._woken.clear()
         try:
             async with self._context.turns.take():
@@ -139,18 +162,22 @@ class TableArchiver:
         except DivergedError:
             return
         except Exception as error:
-            self._failed(error)
+            self._record_failure(error)
             key_pause_s = self._context.settings.key_check_interval if isinstance(error, ArchiveKeyError) else 0
-            is_awaited = any(not each.done() for each in self._waiting)
-            await asyncio.sleep(RETRY_S if is_awaited else max(key_pause_s, self._idle_pause_s()))
+            is_awaited = any(not each.done() for each in self._flush_waiters)
+            await asyncio.sleep(RETRY_INTERVAL_S if is_awaited else max(key_pause_s, self._idle_pause_s()))
             return
-        self.problem, self._store_failed = "", False
-        if not (self._snapshot or self._upkeep.is_busy or self._backups.is_busy or self._deleted):
+        self.problem, self._has_logged_failure = "", False
+        if not (self._snapshot or self._upkeep.is_busy or self._backups.is_busy or self._is_finished):
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(max(0.001, self._copy_at - self._context.clock.boottime())):
+                async with asyncio.timeout(max(0.001, self._next_copy_at - self._context.clock.boottime())):
                     await self._woken.wait()
 
-    def _failed(self, error: Exception) -> None:
+    def _record_failure(self, error: Exception) -> None:
+        """Set `problem`.
+
+        Unless a node's ApiError caused it, discard the unsaved changes and log it, once per outage.
+        """
         self.problem = error.message if isinstance(error, ApiError) else str(error)
         if isinstance(error, ApiError):
             return
@@ -158,14 +185,15 @@ class TableArchiver:
         self._sweeper.later()
         if isinstance(error, StoreFullError):
             self._context.full_at = self._context.clock.boottime()
-        if not (self._store_failed or isinstance(error, NotLeader | LeadershipLost)):
-            self._store_failed = True
+        if not (self._has_logged_failure or isinstance(error, NotLeader | LeadershipLost)):
+            self._has_logged_failure = True
             if isinstance(error, ObjectStoreError):
                 _log.warning("table %d cannot be archived now: %s", self._table, error)
             else:
                 _log.error("archiving table %d failed; it is retried", self._table, exc_info=error)
 
     def _idle_pause_s(self) -> float:
+        """Return the longest pause between two polls of an idle table."""
         partitions = len(self._context.control.topology.partitions)
         return max(self._context.settings.archive_interval, partitions / IDLE_READS_PER_SECOND)
 
@@ -173,6 +201,7 @@ class TableArchiver:
         return self._context.needs().get(self._table) or Needs()
 
     async def _step(self) -> None:
+        """Do one round of work: copy changes, answer flushes, and maintain the folder or delete it if unneeded."""
         writer = self._writer
         if not writer.is_open:
             await writer.open()
@@ -180,14 +209,15 @@ class TableArchiver:
             self._sweeper.later()
             if writer.spare_name or not self._needs().follows:
                 self._sweeper.soon()
-        await self._take_keys()
-        waiting, needs, cut = [each for each in self._waiting if not each.done()], self._needs(), None
+        await self._use_current_keys()
+        waiting, needs, cut = [each for each in self._flush_waiters if not each.done()], self._needs(), None
         if not needs.follows:
             await self._stop_following()
-            self._copy_at = self._context.clock.boottime() + self._idle_pause_s()
+            self._next_copy_at = self._context.clock.boottime() + self._idle_pause_s()
+        # The table is locked, because its encryption key cannot be used.
         elif refusal_of(self._context.control.topology, self._table):  # the nodes keep the changes that are left
             self._changes = self._snapshot = None
-            self._copy_at = self._context.clock.boottime() + self._idle_pause_s()
+            self._next_copy_at = self._context.clock.boottime() + self._idle_pause_s()
             cut = Cut(ArchivedPeriod.at(self.root, self._table, self.manifest.latest), 0, 0, exact=False)
         else:
             try:
@@ -200,40 +230,46 @@ class TableArchiver:
             except (ApiError, StoreFullError, ArchiveKeyError):
                 await self._maintain()  # the other partitions go on adding runs, and only pruning frees space
                 raise
-        if waiting and self._verifies:
+        if waiting and self._must_verify:
             await self._upkeep.verify_present()
-            self._verifies = False
+            self._must_verify = False
         if waiting:
             await writer.claim.check(fresh=True)  # a copy of the cluster that claims later takes over this moment too
         await self._maintain(lambda: _resolve(waiting, cut))
         if self._table not in self._context.needs() and self._sweeper.is_empty and not self._upkeep.is_busy:
             await writer.delete_manifests()
-            self._deleted = True
+            self._is_finished = True
 
-    async def _take_keys(self) -> None:
-        """A snapshot that has plain runs begins again."""
+    async def _use_current_keys(self) -> None:
+        """Encrypt new runs with the table's current keys. A snapshot in progress that has plain runs begins again."""
         table = self._context.control.topology.live_table(self._table)
         if table is not None and table.encryption is not None and table.encryption != self.manifest.keys:
             self._snapshot = self._snapshot if self.manifest.keys else None
             await self._writer.use_keys(table.encryption, is_inheriting=self.is_inheriting)
 
-    async def _maintain(self, answer: Callable[[], None] = lambda: None) -> None:
-        """A small backup is finished before its request is answered. The upkeep waits for no space or key."""
+    async def _maintain(self, answer_flushes: Callable[[], None] = lambda: None) -> None:
+        """Advance the backups, call `answer_flushes`, and then merge, prune and scrub.
+
+        In this order, a small backup is finished before its request is answered. The upkeep runs even if the backups
+        fail for lack of space or of a key.
+        """
         try:
             await self._backups.step(self._needs())
         except (StoreFullError, ArchiveKeyError):
-            await self._keep_up()
+            await self._run_upkeep()
             raise
         finally:
-            answer()
-        await self._keep_up()
+            answer_flushes()
+        await self._run_upkeep()
         if self._context.clock.boottime() - self._changed_at >= SETTLE_S:
             await self._writer.settle()
 
-    async def _keep_up(self) -> None:
+    async def _run_upkeep(self) -> None:
+        """Do one step of merging, pruning and scrubbing, sparing the runs of a snapshot or backup in progress."""
         await self._upkeep.step(self._needs, (*(self._snapshot.runs if self._snapshot else ()), *self._backups.in_use))
 
     async def _stop_following(self) -> None:
+        """Stop copying changes, and record in the manifest that the archived period has ended."""
         self._changes = self._snapshot = None
         if self.manifest.cursors:
             self._sweeper.later()
@@ -241,12 +277,16 @@ class TableArchiver:
             await self._writer.settle()
 
     async def _follow(self, needs: Needs, *, flush: bool) -> Cut:
+        """Copy changes if that is due, advance the snapshot, and give new backups their moment. Return the latest cut.
+
+        Raises GapError if a partition no longer has changes that the archive lacks.
+        """
         context, writer = self._context, self._writer
         changes = self._changes = self._changes or ChangeCopy(writer, context.calls, context.clock)
         if not self.manifest.cursors:
             await changes.begin()
         flush = flush or self._needs_flush(needs)
-        if flush or self._copy_at <= context.clock.boottime():
+        if flush or self._next_copy_at <= context.clock.boottime():
             await self._copy(changes, flush=flush)
         if bool(needs.days) != bool(self.manifest.recovery_since):
             await writer.save(replace(self.manifest, recovery_since=needs.days and self.manifest.through))
@@ -265,6 +305,11 @@ class TableArchiver:
         return changes.cut
 
     def _needs_flush(self, needs: Needs) -> bool:
+        """Return whether all changes up to now must be saved although no caller waits for that.
+
+        That is so if a backup has no moment yet, if recovery was turned on or off, or if the manifest ends before its
+        origin, before the last damage, or more than `IDLE_SAVE_MS` before `through`.
+        """
         manifest = self.manifest
         return (
             any(backup.source is None for backup in needs.creating.values())
@@ -273,23 +318,25 @@ class TableArchiver:
         )
 
     async def _copy(self, changes: ChangeCopy, *, flush: bool) -> None:
-        runs, began = len(self.manifest.runs), self._context.clock.boottime()
-        has_waited = changes.holds_changes
+        """Poll the partitions for changes, upload them unless that is postponed, and schedule the next poll."""
+        runs_before, began = len(self.manifest.runs), self._context.clock.boottime()
+        was_postponed = changes.holds_changes
 
         def postpone() -> bool:
+            """Book a turn for a small upload, and return whether it must wait. An upload is postponed only once."""
             lag_s = (self._context.now_ms() - self.through) / 1000
-            if wait_s := 0 if has_waited else self._context.book_upload(lag_s):
-                self._changed_at, self._copy_at = began, self._context.clock.boottime() + wait_s
+            if wait_s := 0 if was_postponed else self._context.book_upload(lag_s):
+                self._changed_at, self._next_copy_at = began, self._context.clock.boottime() + wait_s
             return wait_s > 0
 
         await changes.copy(flush=flush, postpone=postpone)
         if changes.holds_changes:
             return
         self.through = changes.through
-        if len(self.manifest.runs) != runs:
+        if len(self.manifest.runs) != runs_before:
             self._changed_at = began
         quiet_s = max(began - self._changed_at, self._context.settings.archive_interval)
-        self._copy_at = began + min(quiet_s, self._idle_pause_s())  # each empty poll doubles the pause
+        self._next_copy_at = began + min(quiet_s, self._idle_pause_s())  # each empty poll doubles the pause
 
 
 def _resolve(waiting: list[asyncio.Future[Cut | None]], cut: Cut | None) -> None:

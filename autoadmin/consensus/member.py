@@ -1,4 +1,8 @@
-"""Hosts this process's replica of auto-admin's log: performs the core's effects and proposes changes.
+"""Runs this process's Raft replica of auto-admin's log, whose entries are the changes of the catalog.
+
+The *core* (`trizone.replication.replica.Replica`) is Raft without I/O. Each call to it returns `Effects`, which this
+module performs: it writes the log, sends messages, and applies committed changes to the `Machine`. A position is Raft's
+index, an epoch is its term, and a beat is a heartbeat.
 
 Start here to learn how auto-admin tolerates failures. founding.py decides who may vote, and gathering.py forms the
 group.
@@ -42,12 +46,13 @@ from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 
 FULL_PAUSE_SECONDS = 0.5
-"""Between two tries to write when the disk is full or broken."""
-SNAPSHOT_SECONDS = 10.0
+"""The pause between two attempts to write when the disk is full or broken."""
+SNAPSHOT_TIMEOUT_S = 10.0
 CHECKS_PER_BEAT = 3
-STOP_SECONDS = 1.0
+"""How often gathering.py runs its checks in one heartbeat interval."""
+HAND_OVER_TIMEOUT_S = 1.0
 """How long a clean stop waits for another member to lead."""
-_STOP_STEP_SECONDS = 0.02
+_HAND_OVER_POLL_INTERVAL_S = 0.02
 
 _log = logging.getLogger(__name__)
 
@@ -110,16 +115,16 @@ class AdminMember:
         self._settings = settings
         self.new_witness = partial(MemberWitness, settings, store.counts, executor, random)
         self.witness: MemberWitness
-        """Set once the member's record is loaded."""
-        self._dice = Random(random.below(1 << 62))
-        self._applied = 0
-        self._snapshot: CatalogChange | None = None
-        self._installing = False
+        """Detects that this member's disk has lost flushed writes. Set once the member's record is loaded."""
+        self._core_random = Random(random.below(1 << 62))
+        self._applied = 0  # the position of the last entry that the machine has applied
+        self._snapshot: CatalogChange | None = None  # the whole catalog, as last fetched from a leader
+        self._is_installing = False
         self._pending = PendingChanges()
-        self._commit_told = 0
-        self._refused: set[str] = set()
+        self._announced_commit = 0
+        self._outdated_peers: set[str] = set()  # addresses already logged as too old for the feature level
         self._deadline_moved = asyncio.Event()
-        self._told_of_failure = False
+        self._has_logged_write_error = False
 
     # --- queries and proposals ---
 
@@ -160,7 +165,7 @@ class AdminMember:
 
     def start(self) -> None:
         """Participate in the group until `stop`."""
-        self.start_work(self.log.run(self._flushed, self._start_over))
+        self.start_work(self.log.run(self._flushed, self._reload_after_write_error))
         self.start_work(self._run_deadlines())
         self.witness.start(self.tasks, lambda: self.core)
         for peer in self.peers:
@@ -173,25 +178,28 @@ class AdminMember:
             return
         waited = 0.0
         self.hand_over()
-        while waited < STOP_SECONDS and self.core is not None and self.core.role == "leader" and self._heirs(self.core):
-            await asyncio.sleep(_STOP_STEP_SECONDS)
-            waited += _STOP_STEP_SECONDS
+        while waited < HAND_OVER_TIMEOUT_S and self._can_hand_over():
+            await asyncio.sleep(_HAND_OVER_POLL_INTERVAL_S)
+            waited += _HAND_OVER_POLL_INTERVAL_S
         if self.core is not None:
             await self.witness.save()
         await self.tasks.stop()
 
+    def _can_hand_over(self) -> bool:
+        return self.core is not None and self.core.role == "leader" and bool(self._successors(self.core))
+
     def hand_over(self) -> None:
         """Hand over leadership, if this member leads and has a possible successor."""
         core = self.core
-        if core is not None and core.role == "leader" and (heirs := self._heirs(core)):
-            self.perform(core.elections.hand_over(heirs[0], self.clock.boottime()))
+        if core is not None and core.role == "leader" and (successors := self._successors(core)):
+            self.perform(core.elections.hand_over(successors[0], self.clock.boottime()))
 
-    def _heirs(self, core: Replica) -> list[int]:
-        """The other reachable voters, longest log first."""
+    def _successors(self, core: Replica) -> list[int]:
+        """Return the other voters that were heard within a lease's time, longest log first."""
         now = self.clock.boottime()
-        there = {peer.replica for peer in self.peers if now - peer.heard_at < self.timing.lease}
-        heirs = [replica for replica in core.elections.heirs if replica in there]
-        return sorted(heirs, key=lambda replica: -(core.match_of(replica) or 0))
+        reachable = {peer.replica for peer in self.peers if now - peer.heard_at < self.timing.lease}
+        successors = [replica for replica in core.elections.heirs if replica in reachable]
+        return sorted(successors, key=lambda replica: -(core.match_of(replica) or 0))
 
     def start_work(self, work: Coroutine[Any, Any, None]) -> None:
         """Run `work` in the background. An error in it stops the member."""
@@ -201,35 +209,35 @@ class AdminMember:
         """Create the replica from the log. A sole voter campaigns immediately."""
         record, now = self.record, self.clock.boottime()
         base = Membership.decode(record.membership) if record.membership else UNKNOWN
-        alone = (self.log.membership() or UNKNOWN).replicas() == (record.replica,)
+        is_sole_voter = (self.log.membership() or UNKNOWN).replicas() == (record.replica,)
         self.core = Replica(
             replica=record.replica,
             membership=base,
             timing=self.timing,
-            random=self._dice,
+            random=self._core_random,
             hard_state=self.log.hard_state,
             log=self.log.summary(),
             applied=self._applied,
             now=now,
-            restarted_at=now if restarted and not alone else NEVER,
+            restarted_at=now if restarted and not is_sole_voter else NEVER,
             contact=self.contact,
             doubt_seconds=self._settings.roll_call_seconds if self.witness.roll_call.is_waiting else 0.0,
         )
-        if alone:
+        if is_sole_voter:
             self.perform(self.core.elections.stand(now))
         self._deadline_moved.set()
 
     def restored(self, catalog: Catalog | None) -> None:
-        """Restore the state machine from the durable catalog, as of `record.applied`."""
+        """Note that the log was loaded up to `record.applied`, and give the machine the durable `catalog`, if any."""
         self._applied = self.record.applied
         if catalog is not None:
             self._machine.restore(catalog)
 
-    async def _start_over(self, error: Exception) -> None:
+    async def _reload_after_write_error(self, error: Exception) -> None:
         """After a failed write, discard the unwritten state and reload from disk."""
-        if not self._told_of_failure:
+        if not self._has_logged_write_error:
             _log.error("the state cannot be written (%s): no change is taken until it can be", error)
-        self._told_of_failure = True
+        self._has_logged_write_error = True
         self.core = None
         # Without peers, the entry exists nowhere else.
         self._pending.fail(LeadershipLost() if self.peers else OSError(str(error)))
@@ -252,6 +260,7 @@ class AdminMember:
 
     def perform(self, effects: Effects) -> None:
         """Perform the core's effects in order."""
+        # Once the cluster has enabled the counting of flushes, it goes on for good.
         if self.record.flushes or self._machine.catalog.topology.enabled(Feature.ROLL_CALL):
             self.log.witness = self.witness
         if effects.save is not None:
@@ -277,31 +286,34 @@ class AdminMember:
             self.start_work(self._install(effects.install))
         if self.core is not None and self.core.is_contradicted:
             self.tasks.fail(StateError(CONTRADICTED))
-        self._tell_commit()
+        self._announce_commit()
         self._deadline_moved.set()
 
     def take(self, message: Message) -> None:
-        """A message for the core that needs no answer."""
+        """Pass a peer's message that needs no answer to the core, unless the witness still holds this member back."""
         if self.core is not None and self.witness.admits(self.core):
             self.witness.has_heard_votes |= is_binding_vote(message)
             self.perform(self.core.step(message, self.clock.boottime()))
 
     def _apply(self, entries: tuple[Entry, ...]) -> None:
+        """Apply committed entries to the machine, and resolve the proposals that wait for them."""
         for entry in entries:
             change = decode_change(entry.payload) if entry.kind == NORMAL else None
-            taken = change is not None and self._machine.apply(change)
+            is_effective = change is not None and self._machine.apply(change)
             self._applied = entry.position
-            self.log.applied(entry.position, change if taken else None)
-            self._pending.resolve(entry.position, effective=taken)
+            self.log.applied(entry.position, change if is_effective else None)
+            self._pending.resolve(entry.position, effective=is_effective)
         if self.core is not None:
             self.perform(self.core.applied_to(self._applied))
 
     def _load(self, first: int, last: int) -> None:
+        """Read the entries from position `first` to `last` from the log, and give them to the core."""
         if self.core is not None:
             entries = self.log.read(first, 1 << 30)
             self.perform(self.core.loaded([entry for entry in entries if entry.position <= last]))
 
     def _role_changed(self) -> None:
+        """Fail the pending proposals if this member no longer leads, and notify the machine."""
         core = self.core
         if core is None or core.role != "leader":
             self._pending.fail(LeadershipLost())
@@ -309,32 +321,35 @@ class AdminMember:
             self.beat()  # the lease depends on it
         self._machine.role_changed()
 
-    def _tell_commit(self) -> None:
+    def _announce_commit(self) -> None:
+        """Have the next heartbeats carry the leader's commit position, if it has moved."""
         core = self.core
-        if core is not None and core.role == "leader" and core.commit != self._commit_told:
-            self._commit_told = core.commit
+        if core is not None and core.role == "leader" and core.commit != self._announced_commit:
+            self._announced_commit = core.commit
             for beats in self.contact.leads.values():
                 beats.commit_moved(PARTITION, core.commit)
 
     def _flushed(self, position: int, epoch: int) -> None:
+        """Notify the core that the log is durable up to `position`, and of any entries that were trimmed from it."""
         core = self.core
         if core is None:
             return
-        self._told_of_failure = False
+        self._has_logged_write_error = False
         self.perform(core.flushed(position, epoch))
         if core.first_position < self.log.first_position and not core.lacks_state:
             core.snapshots.trimmed(self.log.first_position)
 
     async def _run_deadlines(self) -> None:
+        """Call the core's `tick` whenever its next deadline has come, until cancelled."""
         while True:
             self._deadline_moved.clear()
             now = self.clock.boottime()
-            wait = None if self.core is None else self.core.deadline()
-            if self.core is not None and wait is not None and wait <= now:
+            deadline = None if self.core is None else self.core.deadline()
+            if self.core is not None and deadline is not None and deadline <= now:
                 self.perform(self.core.tick(now))
-                wait = self.core.deadline()
+                deadline = self.core.deadline()
             try:
-                async with asyncio.timeout(None if wait is None else max(wait - now, 0.001)):
+                async with asyncio.timeout(None if deadline is None else max(deadline - now, 0.001)):
                     await self._deadline_moved.wait()
             except TimeoutError:
                 continue
@@ -342,7 +357,7 @@ class AdminMember:
     # --- for peers.py and gathering.py ---
 
     def frame(self, to_replica: int) -> members_pb2.Frame:
-        """An empty frame addressed to a replica; 0 addresses any replica."""
+        """Return an empty frame, the message between members, addressed to a replica; 0 addresses any replica."""
         record = self.record
         return members_pb2.Frame(
             cluster_id=self.cluster_id,
@@ -353,59 +368,63 @@ class AdminMember:
         )
 
     def entries(self, fetch: Fetch) -> tuple[Entry, ...]:
-        """Entries that the core no longer has in memory."""
+        """Read from the log the entries that a follower needs and the core no longer has in memory."""
         return self.log.read(fetch.first_position, fetch.max_bytes)
 
     def heard(self, peer: Peer) -> None:
-        """Record the identity that the peer reported."""
+        """Check the identity that a peer has just reported, and set up its heartbeats.
+
+        If it is this member itself, or too old for the cluster's feature level, its replica id is reset to 0 (unknown).
+        """
         if peer.replica == self.record.replica:
             if peer.address:
                 _log.error("%s is this auto-admin itself, and not one of its peers", peer.address)
             peer.replica = 0
         elif peer.supported_level < (required := self._machine.catalog.topology.required_level):
-            if peer.address not in self._refused:
-                self._refused.add(peer.address)
+            if peer.address not in self._outdated_peers:
+                self._outdated_peers.add(peer.address)
                 _log.error("%s", too_old(f"auto-admin {peer.address}", peer.supported_level, required))
             peer.replica = 0  # it gets no entries, which it might misread
         else:
             self.know(peer.replica)
 
     def know(self, replica: int) -> FollowerBeats:
-        """The heartbeat state for this replica, created on first contact."""
+        """Return the state for following this replica's heartbeats. First contact creates that of both directions."""
         if replica not in self.contact.follows:
             leads = LeaderBeats(self.record.incarnation << 32)
-            self.contact.know(replica, leads, FollowerBeats(self.timing, self._dice))
+            self.contact.know(replica, leads, FollowerBeats(self.timing, self._core_random))
         return self.contact.follows[replica]
 
     def not_followed(self, replica: int) -> None:
-        """A peer answered a beat without following."""
+        """Notify the core that a peer answered a heartbeat without following this leader."""
         if self.core is not None:
             self.perform(self.core.sending.not_followed(replica))
 
     def beat(self) -> None:
         """Send heartbeats if this member leads; otherwise poll the peers' identities."""
-        leads = self.core is not None and self.core.role == "leader"
+        is_leader = self.core is not None and self.core.role == "leader"
         for peer in self.peers:
-            peer.beat(self.contact.leads.get(peer.replica) if leads else None)
+            peer.beat(self.contact.leads.get(peer.replica) if is_leader else None)
 
     # --- snapshots ---
 
     async def _install(self, install: Install) -> None:
         """Fetch the whole catalog from the leader and install it as a snapshot."""
         peer = next((peer for peer in self.peers if peer.replica == install.source), None)
-        if self._installing or peer is None:
+        if self._is_installing or peer is None:
             return
-        self._installing = True
+        self._is_installing = True
         try:
             frame = self.frame(install.source)
             frame.snapshot.position = install.position
-            reply = await peer.call(frame, SNAPSHOT_SECONDS)
+            reply = await peer.call(frame, SNAPSHOT_TIMEOUT_S)
             if reply is not None and reply.HasField("snapshot"):
                 await self._put_in_place(reply.snapshot)
         finally:
-            self._installing = False
+            self._is_installing = False
 
     async def _put_in_place(self, snapshot: members_pb2.Snapshot) -> None:
+        """Make a fetched snapshot durable and then restore the machine from it, if the core still wants it."""
         core = self.core
         if core is None or core.wanted_snapshot is None or core.wanted_snapshot > snapshot.position:
             return  # asked for again with the next Append

@@ -1,4 +1,8 @@
-"""Classifies nodes as live, silent or lost. Pure: time is an argument."""
+"""Classifies storage nodes as live, silent or lost, from their reports to auto-admin. Pure: time is an argument.
+
+Every plan starts from this (situation.py). A silent node keeps its replicas, because it may return; those of a lost
+node are rebuilt elsewhere.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +13,9 @@ from functools import cached_property
 from trizone.autoadmin.plans.view import SILENT_SECONDS, View
 from trizone.cluster.catalog.topology import Topology
 
-TAKEN_OVER_SECONDS = 2 * SILENT_SECONDS
+SUCCESSOR_SILENCE_S = 2 * SILENT_SECONDS
 """How long a node must be silent before another node with its name counts as its successor, not as a duplicate."""
-SETTLED_SECONDS = 10.0
+SETTLED_AFTER_S = 10.0
 """How long a node must report continuously before it gets leaders. A crash loop would cause repeated elections."""
 
 
@@ -19,9 +23,11 @@ SETTLED_SECONDS = 10.0
 class Health:
     """The known nodes, by id.
 
-    `live`: nodes that report. `settled`: those that have reported for `SETTLED_SECONDS`. `silent`: seconds of silence
+    `live`: nodes that report. `settled`: those that have reported for `SETTLED_AFTER_S`. `silent`: seconds of silence
     for nodes that nobody hears. `lost`: silent nodes whose replicas must be rebuilt elsewhere. `successors`: for a lost
     node, the node that started under its name with an empty disk.
+
+    `draining`: nodes that the operator wants emptied, whether they are live or not.
     """
 
     live: frozenset[int] = frozenset()
@@ -37,7 +43,7 @@ class Health:
         return self.live - self.draining - self.lost
 
     def state(self, node: int) -> str:
-        """The node's state for display: live, draining, silent or lost."""
+        """Return the node's state for display: live, draining, silent or lost."""
         if node in self.lost:
             return "lost"
         if node in self.live:
@@ -45,14 +51,18 @@ class Health:
         return "silent"
 
 
-def health(topology: Topology, seen: View, now: float, replace_after: float) -> Health:
-    """The nodes as they are at `now`. A node that nobody has heard for `replace_after` seconds is lost."""
-    live = seen.live(now) & frozenset(topology.nodes)
-    silence = {node: seen.silence(node, now) for node in topology.nodes if node not in live}
+def health(topology: Topology, view: View, now: float, replace_after: float) -> Health:
+    """Classify the catalog's nodes at `now`, by the reports in `view`.
+
+    A node is lost if nobody has heard it for `replace_after` seconds, or if it has a successor. One that does not
+    report to auto-admin, but that other nodes still hear, is in none of `live`, `silent` and `lost`.
+    """
+    live = view.live(now) & frozenset(topology.nodes)
+    silence = {node: view.silence(node, now) for node in topology.nodes if node not in live}
     successors = dict(_successors(topology, live, silence))
     return Health(
         live,
-        frozenset(node for node in live if now - seen.nodes[node].since >= SETTLED_SECONDS),
+        frozenset(node for node in live if now - view.nodes[node].since >= SETTLED_AFTER_S),
         {node: seconds for node, seconds in silence.items() if seconds > SILENT_SECONDS},
         frozenset(node for node, seconds in silence.items() if seconds >= replace_after) | frozenset(successors),
         frozenset(node.id for node in topology.nodes.values() if node.draining),
@@ -61,12 +71,14 @@ def health(topology: Topology, seen: View, now: float, replace_after: float) -> 
 
 
 def _successors(topology: Topology, live: frozenset[int], silence: Mapping[int, float]) -> Iterator[tuple[int, int]]:
-    """Silent nodes whose name a live node now uses. Their disk was wiped or replaced, so they never return.
+    """Yield (silent node, live node) for each silent node whose name a live node now uses.
+
+    The silent node's disk was wiped or replaced, so it never returns.
 
     The match is by name because addresses are reassigned, for example among containers.
     """
-    names = {topology.nodes[node].name: node for node in sorted(live)}
+    live_by_name = {topology.nodes[node].name: node for node in sorted(live)}
     for node, seconds in silence.items():
-        successor = names.get(topology.nodes[node].name)
-        if successor is not None and seconds >= TAKEN_OVER_SECONDS:
+        successor = live_by_name.get(topology.nodes[node].name)
+        if successor is not None and seconds >= SUCCESSOR_SILENCE_S:
             yield node, successor

@@ -1,4 +1,9 @@
-"""Places new partitions and plans the next actions. Pure: the same view and time give the same plan."""
+"""Places new partitions and plans the next actions. Pure: the same view and time give the same plan.
+
+Auto-admin's leader compares the desired state, the catalog's `topology`, with the observed one, the `view` built from
+the storage nodes' reports. Its loop (autoadmin/executor.py) calls `plan_repairs` and `plan_tables`, and commits the
+actions that they return. `initial_partitions` and `place_tables` run when a table or global index is created.
+"""
 
 from __future__ import annotations
 
@@ -34,81 +39,82 @@ PARTITION_READ_UNITS = 3_000  # per second: DynamoDB's limit for one partition
 PARTITION_WRITE_UNITS = 1_000
 PARTITIONS_MIN_PROVISIONED = 3
 STEPS_MAX = 500
-"""Of one change of the catalog, which every process applies without a pause. The next plan has the other steps."""
+"""The most steps in one catalog change, which every process applies without a pause. The next plan has the others."""
 
 _Zones = dict[str, list[NodePlace]]
 
 
-def plan_repairs(wanted: Topology, seen: View, now: float, rules: Rules) -> Iterator[Action | None]:
+def plan_repairs(topology: Topology, view: View, now: float, rules: Rules) -> Iterator[Action | None]:
     """Plan replica and leader moves, and the follow-up steps of moves in progress.
 
     A plan changes each partition at most once, so the next step is based on the updated record.
     None is yielded between passes over the partitions, so that the caller can do other work.
     """
-    if not seen.nodes or seen.newest_copy > wanted.at:
+    if not view.nodes or view.newest_copy > topology.at:
         return  # no node has reported yet, or auto-admin has lost its state and knows less than they do
-    situation = Situation.of(wanted, seen, now, rules)
+    situation = Situation.of(topology, view, now, rules)
     yield from situation.prepare()
     budget = Budget.of(situation)
-    first: dict[int, Step] = {}
+    # The planners are in order of priority: the first step for a partition wins.
+    step_by_partition: dict[int, Step] = {}
     for steps in (
-        plan_orders(situation, seen),
+        plan_orders(situation, view),
         plan_members(situation, budget),
         plan_balance(situation, budget),
         plan_leaders(situation),
     ):
         yield None
         for step in steps:
-            first.setdefault(step.partition, step)
+            step_by_partition.setdefault(step.partition, step)
     yield None
-    if first:
-        yield ChangePartitions(wanted.at, tuple(first.values())[:STEPS_MAX])
+    if step_by_partition:
+        yield ChangePartitions(topology.at, tuple(step_by_partition.values())[:STEPS_MAX])
     if replaced := _replaced_nodes(situation):
-        yield RemoveNodes(wanted.at, replaced)
+        yield RemoveNodes(topology.at, replaced)
 
 
 def _replaced_nodes(situation: Situation) -> tuple[int, ...]:
-    """Nodes that have a successor and hold no replica of a partition in use."""
+    """Return the nodes that can leave the catalog: a new node has their name, and they hold no replica in use."""
     if not situation.health.successors:
         return ()
     return tuple(sorted(situation.health.successors.keys() - holders(situation.topology)))
 
 
-def plan_tables(wanted: Topology, seen: View) -> list[Action]:
-    """Record the work that reports show as complete: created tables, backfilled indexes and dropped replicas."""
+def plan_tables(topology: Topology, view: View) -> list[Action]:
+    """Return the actions that record completed work: created tables, dropped replicas and backfilled indexes."""
     actions: list[Action] = []
-    if served := _served(wanted, seen):
-        actions.append(ActivateTables(wanted.at, served))
-    if gone := _dropped(wanted, seen):
-        actions.append(ForgetReplicas(wanted.at, gone))
-    if filled := _filled(wanted, seen):
-        actions.append(ActivateIndexes(wanted.at, filled))
+    if served := _tables_with_leaders(topology, view):
+        actions.append(ActivateTables(topology.at, served))
+    if gone := _dropped_replicas(topology, view):
+        actions.append(ForgetReplicas(topology.at, gone))
+    if filled := _backfilled_indexes(topology, view):
+        actions.append(ActivateIndexes(topology.at, filled))
     return actions
 
 
-def _served(wanted: Topology, seen: View) -> frozenset[int]:
-    """Tables being created or gaining an index, once all their table and index partitions have serving leaders."""
+def _tables_with_leaders(topology: Topology, view: View) -> frozenset[int]:
+    """Return the CREATING or UPDATING tables whose partitions, and those of their indexes, all have serving leaders."""
     return frozenset(
         record.table.id
-        for record in where(wanted.tables, _awaits_leaders)
+        for record in where(topology.tables, _awaits_leaders)
         if all(
-            any(report.serving and partition.replica(report.replica) for report in seen.reports(partition))
+            any(report.serving and partition.replica(report.replica) for report in view.reports(partition))
             for table in (record.table.id, *(index.table for index in record.table.derived_indexes))
-            for partition in wanted.partitions_of(table)
+            for partition in topology.partitions_of(table)
         )
     )
 
 
-def _filled(wanted: Topology, seen: View) -> frozenset[int]:
-    """The table ids of global indexes that every partition of the base table has backfilled."""
+def _backfilled_indexes(topology: Topology, view: View) -> frozenset[int]:
+    """Return the table ids of the global indexes that every partition of the base table has backfilled."""
     return frozenset(
         index.table
-        for record in where(wanted.tables, _is_backfilling)
+        for record in where(topology.tables, _is_backfilling)
         for index in record.table.derived_indexes
         if index.backfilling
         and all(
-            any(index.table in report.filled_indexes for report in seen.reports(partition))
-            for partition in wanted.partitions_of(record.table.id)
+            any(index.table in report.filled_indexes for report in view.reports(partition))
+            for partition in topology.partitions_of(record.table.id)
         )
     )
 
@@ -121,38 +127,44 @@ def _is_backfilling(record: CatalogTable) -> bool:
     return any(index.backfilling for index in record.table.derived_indexes)
 
 
-def _dropped(wanted: Topology, seen: View) -> frozenset[int]:
-    """Replicas that are gone but still have a drop order, in active or dropped partitions.
+def _dropped_replicas(topology: Topology, view: View) -> frozenset[int]:
+    """Return the replicas that are gone but still have a drop order, in active or dropped partitions.
 
     A dropped partition waits until its nodes have reported since the order, so that one change forgets its replicas.
     """
     gone: set[int] = set()
-    for partition in where(wanted.partitions, Partition.has_drop_orders):
+    for partition in where(topology.partitions, Partition.has_drop_orders):
         if partition.state is PartitionState.DROPPED:
-            nodes = {place.replica: seen.nodes[place.node] for place in partition.replicas if place.node in seen.nodes}
+            nodes = {place.replica: view.nodes[place.node] for place in partition.replicas if place.node in view.nodes}
             done = {replica for replica, node in nodes.items() if replica in node.dropped}
-            if all(nodes[replica].catalog_at >= (wanted.epoch, partition.version) for replica in nodes.keys() - done):
+            ordered_at = (topology.epoch, partition.version)
+            if all(nodes[replica].catalog_at >= ordered_at for replica in nodes.keys() - done):
                 gone |= done
-    return carried_out(wanted, seen) | gone
+    return carried_out(topology, view) | gone
 
 
 def initial_partitions(topology: Topology, settings: AutoAdminSettings, table: Table, index: Index | None) -> int:
-    """How many partitions a new table or global index gets. The maximum bounds only what its throughput adds."""
+    """Return how many partitions a new table gets, or its global index `index` if one is given.
+
+    The setting `partitions_per_table_max` bounds only what the throughput adds to the count for zero throughput.
+    """
     if table.internal and settings.leaders == "gathered":
         return 1  # more partitions of the ledger would add log entries, but no cores
-    throttled = policy_of(topology).applies_to(table)
-    on_demand = settings.partitions_per_throttled_table if throttled else settings.partitions_per_table
-    least, count = (
+    is_throttled = policy_of(topology).applies_to(table)
+    on_demand = settings.partitions_per_throttled_table if is_throttled else settings.partitions_per_table
+    minimum, count = (
         partition_count(table.billing, units, on_demand, settings.partitions_per_provisioned_table)
         for units in (Throughput(), (index or table).throughput)
     )
-    return max(least, min(max(count, partitions_needed(topology, table, index)), settings.partitions_per_table_max))
+    return max(minimum, min(max(count, partitions_needed(topology, table, index)), settings.partitions_per_table_max))
 
 
 def partition_count(billing: str, throughput: Throughput, on_demand: int, provisioned_min: int = 0) -> int:
-    """How many partitions a new table, or index, starts with: `on_demand`, or what its provisioned units need.
+    """Return how many partitions a new table or index starts with: `on_demand`, or what its provisioned units need.
 
     A small provisioned table has one, as on DynamoDB: many programs read only the first shard of its stream.
+
+    A nonzero `provisioned_min` replaces the default minimums of provisioned tables.
     """
     if billing == "PAY_PER_REQUEST":
         return on_demand
@@ -165,7 +177,7 @@ def partition_count(billing: str, throughput: Throughput, on_demand: int, provis
 def place_tables(
     topology: Topology, live: Collection[int], counts: Sequence[int], leaders: Leaders, absent: Collection[int] = ()
 ) -> list[tuple[Placement, ...]]:
-    """Place the requested number of partitions for each table, with equal hash ranges.
+    """Place the partitions of new tables, `counts[i]` with equal hash ranges for table i. Return them by table.
 
     Each gets three voters in three zones, on each zone's least loaded live node. If only two zones have a live node,
     the third voter goes to one of the `absent` nodes, which builds it when it returns. Raises TooFewZonesError.
@@ -201,19 +213,24 @@ class _Load:
 
 
 def _active_replicas(partition: Partition) -> list[tuple[int, int]]:
+    """Return (node, 1) for each replica of an active partition, for `totals` to sum."""
     return [(place.node, 1) for place in partition.replicas] if partition.state is PartitionState.ACTIVE else []
 
 
 def _place(zones: _Zones, spare: _Zones, load: _Load, low: bytes, high: bytes, leaders: Leaders) -> Placement:
-    live = _lightest(zones, load)[:VOTERS]
-    chosen = tuple(sorted([*live, *_lightest(spare, load)][:VOTERS], key=lambda node: node.zone))
-    leader = _leader(live, load, leaders)
+    """Choose the nodes and the leader of the partition from `low` to `high`, and add them to `load`.
+
+    `zones` has the live nodes. `spare` has the absent nodes of other zones, which only make up a missing voter.
+    """
+    live = _least_loaded_per_zone(zones, load)[:VOTERS]
+    chosen = tuple(sorted([*live, *_least_loaded_per_zone(spare, load)][:VOTERS], key=lambda node: node.zone))
+    leader = _choose_leader(live, load, leaders)
     load.add((node.id for node in chosen), leader)
     return Placement(low, high, chosen, leader)
 
 
-def _lightest(zones: _Zones, load: _Load) -> list[NodePlace]:
-    """Each zone's least loaded node, the lightest first. Name and id break ties, to keep plans deterministic."""
+def _least_loaded_per_zone(zones: _Zones, load: _Load) -> list[NodePlace]:
+    """Return each zone's least loaded node, the lightest first. Name and id break ties, to keep plans deterministic."""
     lightest = [
         min(nodes, key=lambda node: (load.replicas[node.id], load.leaders[node.id], node.name, node.id))
         for nodes in zones.values()
@@ -221,7 +238,7 @@ def _lightest(zones: _Zones, load: _Load) -> list[NodePlace]:
     return sorted(lightest, key=lambda node: (load.replicas[node.id], node.zone))
 
 
-def _leader(nodes: Sequence[NodePlace], load: _Load, leaders: Leaders) -> int:
-    """The node with the fewest leaders ("spread") or the most ("gathered")."""
+def _choose_leader(nodes: Sequence[NodePlace], load: _Load, leaders: Leaders) -> int:
+    """Return the id of the node with the fewest leaders ("spread") or the most ("gathered")."""
     sign = 1 if leaders == "spread" else -1
     return min(nodes, key=lambda node: (sign * load.leaders[node.id], node.name, node.id)).id

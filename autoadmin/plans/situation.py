@@ -1,4 +1,12 @@
-"""The input of every plan: the catalog, the leaders' reports, the nodes' health and the rules."""
+"""Gathers the input of every plan, answers the planners' common questions, and chooses nodes for new replicas.
+
+planner.py builds one `Situation` per plan from the catalog, the nodes' reports, their health and the rules. Its derived
+values are cached, because each takes a pass over all partitions or nodes.
+
+The catalog has the *wanted* membership of a partition, and its leader reports the actual one, which is *joint* while
+Raft moves from one set of voters to another. A *log replica* keeps the log and votes, but has no store. A *sealed*
+partition has split, and keeps only its changes. A *drop order* asks a node to delete its replica.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +44,10 @@ class Rules:
 
 @dataclass(frozen=True)
 class Situation:
-    """Everything that plans depend on."""
+    """Everything that one plan depends on.
+
+    `topology` is the desired state, and `seen` has the nodes' latest reports.
+    """
 
     topology: Topology
     health: Health
@@ -45,11 +56,14 @@ class Situation:
 
     @classmethod
     def of(cls, topology: Topology, seen: View, now: float, rules: Rules) -> Situation:
-        """The situation at `now`, on the clock of `seen`."""
+        """Return the situation at `now`, which is a time on the clock of `seen`."""
         return cls(topology, health(topology, seen, now, rules.replace_after), rules, seen)
 
     def prepare(self) -> Iterator[None]:
-        """Fill the caches that take a pass over all partitions, and yield after each."""
+        """Fill the caches that take a pass over all partitions.
+
+        Yield after each, so that the caller can do other work.
+        """
         passes: tuple[Callable[[], object], ...] = (
             lambda: where(self.topology.partitions, _is_unusual),
             lambda: holders(self.topology),
@@ -63,7 +77,7 @@ class Situation:
 
     @cached_property
     def leaders(self) -> dict[int, LeaderSeen]:
-        """By partition."""
+        """The reported leader of each partition that has one, by partition id."""
         return self.seen.leaders()
 
     @cached_property
@@ -74,19 +88,23 @@ class Situation:
 
     @property
     def steady(self) -> dict[int, list[Partition]]:
-        """By their leader's node: ordinary partitions whose preferred leader serves, may go on, and has their voters.
+        """The partitions that need no action, by their leader's node.
+
+        Such a partition has three full voters in three zones and no order. Its preferred leader serves, reports exactly
+        those voters, and is on a usable node with disk space.
 
         Most are steady, and plans skip them unless nodes must be emptied or balanced.
         """
-        return self._sorted_out[0]
+        return self._steady_and_unsteady[0]
 
     @property
     def unsteady(self) -> list[Partition]:
-        """The other partitions in use, in order of id."""
-        return self._sorted_out[1]
+        """The partitions in use that are not `steady`, in order of id."""
+        return self._steady_and_unsteady[1]
 
     @cached_property
-    def _sorted_out(self) -> tuple[dict[int, list[Partition]], list[Partition]]:
+    def _steady_and_unsteady(self) -> tuple[dict[int, list[Partition]], list[Partition]]:
+        """The values of `steady` and `unsteady`, computed in one pass."""
         steady: dict[int, list[Partition]] = {node: [] for node in self.health.usable - self.short_of_space}
         unusual = {partition.id for partition in where(self.topology.partitions, _is_unusual)}
         unsteady, leaders = [], self.leaders
@@ -109,16 +127,19 @@ class Situation:
 
     @cached_property
     def loads(self) -> Counter[int]:
-        """Full replicas of active partitions that each node holds or is to hold, without those that leave it."""
-        return totals(self.topology.partitions, _load)
+        """By node: the full replicas of active partitions that it holds or is to hold, without those that leave it."""
+        return totals(self.topology.partitions, _wanted_full_replicas)
 
     @cached_property
     def zones(self) -> dict[str, list[NodePlace]]:
-        """The nodes that are neither lost nor draining: first those that can take replicas, the lightest first."""
-        zones, able = defaultdict(list), self.health.usable - self.short_of_space
+        """The nodes that are neither lost nor draining, by zone.
+
+        Those that can take replicas come first, and the less loaded before the others.
+        """
+        zones, accepting = defaultdict(list), self.health.usable - self.short_of_space
         for node in sorted(
             self.topology.nodes.values(),
-            key=lambda each: (each.id not in able, self.loads[each.id], each.name, each.id),
+            key=lambda each: (each.id not in accepting, self.loads[each.id], each.name, each.id),
         ):
             if node.id not in self.health.lost and node.id not in self.health.draining:
                 zones[node.zone].append(node)
@@ -130,7 +151,10 @@ class Situation:
         return self.seen.short_of_space()
 
     def has_room(self, node: int, partition: Partition) -> bool:
-        """Whether the node has space for a new replica: for its snapshot, and for the store that is made from it."""
+        """Return whether the node has space for a new replica of the partition; True if the sizes are unknown.
+
+        It needs twice the size of the leader's replica: for the snapshot, and for the store that is made from it.
+        """
         if node in self.short_of_space:
             return False
         leader, nodes = self.leaders.get(partition.id), self.seen.nodes
@@ -140,7 +164,7 @@ class Situation:
         return report.disk_free + report.trash_bytes >= 2 * nodes[leader.node].replicas[partition.id].size
 
     def settled_leader(self, partition: Partition) -> LeaderSeen | None:
-        """The partition's leader, if it reports a membership that is not joint."""
+        """Return the partition's leader if it reports a membership that is not joint, else None."""
         leader = self.leaders.get(partition.id)
         return leader if leader is not None and leader.voters and not leader.joint else None
 
@@ -157,7 +181,10 @@ class Situation:
         return place.node in self.health.draining
 
     def is_under_way(self, partition: Partition) -> bool:
-        """Whether replicas are joining the partition and do not vote yet, as far as is known."""
+        """Return whether a membership change is in progress: replicas are joining the partition and do not vote yet.
+
+        Without a report from the leader, the answer is whether the catalog lists a replica as leaving.
+        """
         leader = self.leaders.get(partition.id)
         if leader is None or not leader.voters:
             return bool(partition.leaving)
@@ -166,15 +193,15 @@ class Situation:
         return leader.joint or any(place.replica not in leader.voters for place in partition.wanted_voters)
 
     def is_frozen(self, partition: Partition) -> bool:
-        """Whether the leader refuses all changes of membership, because it lacks the keys to finish a split."""
+        """Return whether the leader refuses membership changes, as it lacks the encryption keys to finish a split."""
         leader = self.leaders.get(partition.id)
-        seen = None if leader is None else self.seen.nodes.get(leader.node)
-        if seen is None or (report := seen.replicas.get(partition.id)) is None or not report.locked:
+        node_view = None if leader is None else self.seen.nodes.get(leader.node)
+        if node_view is None or (report := node_view.replicas.get(partition.id)) is None or not report.locked:
             return False
         return partition.split is not None or partition.state is PartitionState.SEALED or report.HasField("split")
 
     def awaits_keys(self, partition: Partition) -> bool:
-        """Whether a joining replica has its copy, and lacks the keys that it may need to become a voter."""
+        """Return whether a joining replica has its copy, but lacks the encryption keys that it may need to vote."""
         if (leader := self.settled_leader(partition)) is None:
             return False
         joining = {place.replica for place in partition.wanted_voters}.difference(leader.voters)
@@ -183,7 +210,10 @@ class Situation:
 
 
 def _is_unusual(partition: Partition) -> bool:
-    """Whether the record is anything but three full voters in three zones, without any order."""
+    """Return whether the partition's record needs a closer look by the planners.
+
+    A usual one is active, and has a preferred leader, three full voters in three zones and no order.
+    """
     if partition.state is not PartitionState.ACTIVE or partition.replica(partition.preferred_leader) is None:
         return True
     zones = {place.zone for place in partition.replicas if not place.log_only}
@@ -191,7 +221,8 @@ def _is_unusual(partition: Partition) -> bool:
     return bool(has_order) or not len(zones) == len(partition.replicas) == VOTERS
 
 
-def _load(partition: Partition) -> list[tuple[int, int]]:
+def _wanted_full_replicas(partition: Partition) -> list[tuple[int, int]]:
+    """Return (node, 1) for each wanted full voter of an active partition. `totals` sums such pairs by node."""
     voters = partition.wanted_voters if partition.state is PartitionState.ACTIVE else ()
     return [(place.node, 1) for place in voters if not place.log_only]
 
@@ -206,26 +237,33 @@ def _active_leader(partition: Partition) -> list[tuple[int, int]]:
 
 
 def preferred_leaders(topology: Topology) -> Counter[int]:
-    """How many active partitions each node should lead."""
+    """Return how many active partitions each node should lead."""
     return totals(topology.partitions, _active_leader)
 
 
 def holders(topology: Topology) -> set[int]:
-    """The nodes that hold a replica of a partition in use."""
-    return set(+totals(topology.partitions, _replicas_in_use))
+    """Return the nodes that hold a replica of a partition in use."""
+    return set(+totals(topology.partitions, _replicas_in_use))  # the unary plus drops counts that have fallen to 0
 
 
 def needing_room(situation: Situation) -> frozenset[int]:
-    """Nodes that should give up what they can spare: those with a full disk, or all while replicas must be rebuilt."""
-    known = situation.health
-    emptied = known.lost | known.draining
-    if emptied and emptied & holders(situation.topology):
+    """Return the nodes that should free the disk space that they can spare.
+
+    These are all nodes while a lost or draining node holds replicas, which must be rebuilt elsewhere. Otherwise they
+    are the live nodes that are short of space.
+    """
+    nodes_health = situation.health
+    to_empty = nodes_health.lost | nodes_health.draining
+    if to_empty and to_empty & holders(situation.topology):
         return frozenset(situation.topology.nodes)
-    return situation.short_of_space & known.live
+    return situation.short_of_space & nodes_health.live
 
 
 def has_vacated(partition: Partition) -> bool:
-    """Whether a log replica gave up its node in a repair. A recovery by force leaves one voter, not two."""
+    """Return whether a log replica gave up its node in a repair, so that the partition wants only two voters.
+
+    A recovery by force does not count: it leaves one voter, not two.
+    """
     return partition.change is MembershipChange.REPLACE and len(partition.wanted_voters) == VOTERS - 1
 
 
@@ -237,49 +275,54 @@ def choose(
     *,
     last_resort: bool = False,
 ) -> list[int]:
-    """Candidate nodes for a replica that replaces the replica ids in `without`, best first: at least two a zone.
+    """Return candidate nodes for a replica that replaces the replica ids in `without`, best first.
+
+    Of each zone that qualifies, the result has at least the best two free nodes, if there are that many.
 
     A candidate holds no replica of the partition and shares no zone with a remaining voter. The replaced replica's zone
     is preferred. Other zones qualify only if those zones have no node left. Draining nodes qualify only after that, and
     only with `last_resort`. An empty result means wait for the nodes. `planned` counts the replicas already assigned to
     each node in this plan.
     """
-    busy = _nodes_of(partition)
+    occupied = _nodes_of(partition)
 
     def is_free(node: NodePlace) -> bool:
-        return node.id not in busy and situation.has_room(node.id, partition)
+        return node.id not in occupied and situation.has_room(node.id, partition)
 
     if (open_zones := zones_left(situation, partition, without)) or not last_resort:
-        free = [node for zone in open_zones for node in _lightest(situation, zone, is_free, planned)]
+        free = [node for zone in open_zones for node in _best_free_nodes(situation, zone, is_free, planned)]
     else:
-        able = situation.health.live - situation.health.lost
-        free = [node for node in situation.topology.nodes.values() if node.id in able and is_free(node)]
-    zones = {place.zone for place in partition.wanted_voters if place.replica in without}
+        live_nodes = situation.health.live - situation.health.lost
+        free = [node for node in situation.topology.nodes.values() if node.id in live_nodes and is_free(node)]
+    replaced_zones = {place.zone for place in partition.wanted_voters if place.replica in without}
 
-    def order(node: NodePlace) -> tuple[bool, int, str, int]:
-        return node.zone not in zones, situation.loads[node.id] + planned[node.id], node.name, node.id
+    def rank(node: NodePlace) -> tuple[bool, int, str, int]:
+        return node.zone not in replaced_zones, situation.loads[node.id] + planned[node.id], node.name, node.id
 
-    return [node.id for node in sorted(free, key=order)]
+    return [node.id for node in sorted(free, key=rank)]
 
 
-def _lightest(
+def _best_free_nodes(
     situation: Situation, zone: str, is_free: Callable[[NodePlace], bool], planned: Counter[int]
 ) -> Iterator[NodePlace]:
-    """A zone's free nodes, until no later one can be among its best two."""
-    wanted = 2
+    """Yield a zone's free nodes, the lightest first, until no later one can be among its best two.
+
+    A node in `planned` does not count towards the two, because this plan has already added to its load.
+    """
+    missing = 2
     for node in situation.zones[zone]:
-        if not wanted or node.id not in situation.health.usable or node.id in situation.short_of_space:
+        if not missing or node.id not in situation.health.usable or node.id in situation.short_of_space:
             return
         if is_free(node):
-            wanted -= node.id not in planned
+            missing -= node.id not in planned
             yield node
 
 
 def zones_left(situation: Situation, partition: Partition, without: Collection[int]) -> list[str]:
-    """Zones with a node that could replace `without`, now or once it is back or free.
+    """Return the zones with a node that could replace the replicas in `without`, now or once it is back or free.
 
-    These are the zones without a remaining voter, or else all. Nodes that keep their replica until the new one votes
-    do not count, since waiting for them would deadlock.
+    These are the zones without a remaining voter, or else all. Nodes that keep their replica until the new one votes do
+    not count, since waiting for them would deadlock.
     """
     taken = {place.zone for place in partition.wanted_voters if place.replica not in without}
     kept = kept_nodes(partition, without)
@@ -288,7 +331,7 @@ def zones_left(situation: Situation, partition: Partition, without: Collection[i
 
 
 def kept_nodes(partition: Partition, without: Collection[int]) -> set[int]:
-    """Nodes that keep their replica until another one votes.
+    """Return the nodes that keep their replica of the partition until another one votes.
 
     This excludes non-voting log replicas and replicas with a drop order, which are dropped immediately.
     """
@@ -297,6 +340,6 @@ def kept_nodes(partition: Partition, without: Collection[int]) -> set[int]:
 
 
 def _nodes_of(partition: Partition) -> set[int]:
-    """Nodes with a replica of the partition, those included that are yet to drop one."""
-    holders: Iterable[int] = (place.node for place in partition.replicas)
-    return {*holders, *(order.node for order in partition.dropping)}
+    """Return the nodes with a replica of the partition, including those that have yet to drop one."""
+    nodes: Iterable[int] = (place.node for place in partition.replicas)
+    return {*nodes, *(order.node for order in partition.dropping)}

@@ -101,13 +101,13 @@ def run_backup_storm(seed, plan=BackupsPlan(), mutate=nullcontext):
 @contextmanager
 def _exact_counts():
     """A new snapshot would hide it if the archive and the nodes counted differently."""
-    reasons, distrust = [], BackupKeeper._distrust
+    reasons, distrust = [], BackupKeeper._reject_snapshot
 
     async def noted(keeper, reading, reason):
         reasons.append(f"a backup is distrusted: {reason}")
         await distrust(keeper, reading, reason)
 
-    with patch.object(BackupKeeper, "_distrust", noted):
+    with patch.object(BackupKeeper, "_reject_snapshot", noted):
         yield reasons
 
 

@@ -20,7 +20,7 @@ from trizone.autoadmin.catalog.actions import (
 )
 from trizone.autoadmin.catalog.changes import Catalog, with_node, without_table
 from trizone.autoadmin.catalog.membership import with_draining
-from trizone.autoadmin.plans.health import TAKEN_OVER_SECONDS
+from trizone.autoadmin.plans.health import SUCCESSOR_SILENCE_S
 from trizone.autoadmin.plans.performing import perform
 from trizone.autoadmin.plans.view import DEAF_SECONDS
 from trizone.cluster.catalog.topology import DropOrder, MembershipChange, NodePlace, Partition
@@ -195,8 +195,8 @@ def test_a_wiped_node_is_replaced_at_once_by_the_one_of_its_name_and_forgotten()
     new = with_node(scene.catalog, replace(nodes()[0], id=77))
     assert new is not None
     scene.catalog = scene.catalog.after(new)
-    soon = LAST_REPORT + TAKEN_OVER_SECONDS
-    for second in range(1, int(TAKEN_OVER_SECONDS) + 1):
+    soon = LAST_REPORT + SUCCESSOR_SILENCE_S
+    for second in range(1, int(SUCCESSOR_SILENCE_S) + 1):
         scene.report([2, 3, 77], LAST_REPORT + second)
     assert scene.members_steps(soon - 0.001) == []
     old = [_place(scene.partition(id_), 1) for id_ in (1, 2)]
