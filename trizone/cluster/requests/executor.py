@@ -1,9 +1,11 @@
-"""Sends calls to partition leaders, over one long-lived stream per storage node, and delivers the replies.
+"""Sends calls to partition leaders, over one long-lived stream (a `Lane`) per storage node, and delivers the replies.
 
-Requests have no task: `submit` queues one on a `Lane`, and the reply finds its callback by id. `routing` decides how to
-handle a refusal or a broken stream, and this module carries that out. A single timer resends requests after their
-backoff, disconnects silent nodes and enforces deadlines. A node that owes replies shows that it lives, so a slow one is
-waited for, and only a silent one is given up.
+Routers use it for every item request; feeds, the replicator and the archiver use it too. Requests have no task:
+`submit` queues one on a lane, and the reply finds its callback by id. routing.py decides how to handle a broken stream
+or a *refusal*, a node's reply that it cannot serve the request, and this module carries that out.
+
+A single timer resends requests after their backoff, disconnects silent nodes and enforces deadlines. A node that owes
+replies shows that it lives, so a slow one is waited for, and only a silent one is given up.
 """
 
 from __future__ import annotations
@@ -55,14 +57,14 @@ from trizone.dynamo.errors import (
     unavailable,
 )
 
-TICK = 0.020
+TICK_INTERVAL_S = 0.020
 """Seconds between checks for ended backoffs and silent nodes while requests are outstanding."""
 DEADLINE_TICKS = 10
 """Ticks between deadline checks."""
-REQUEST_TIME = 10.0
+REQUEST_TIMEOUT_S = 10.0
 REQUEST_TIME_MAX = 25.0
 """Below the 30 s read timeout of the AWS SDK for Java, so that its users see the error and not a timeout."""
-SILENCE = 0.5
+SILENCE_TIMEOUT_S = 0.5
 COUNTED_SECONDS_MAX = 0.05
 """The most that one tick adds to a node's silence. For the rest, this process was not listening."""
 OUTSTANDING_MAX = 20_000
@@ -116,8 +118,8 @@ class Executor:
         clock: Clock,
         cluster_id: str,
         *,
-        request_time: float = REQUEST_TIME,
-        silence: float = SILENCE,
+        request_time: float = REQUEST_TIMEOUT_S,
+        silence: float = SILENCE_TIMEOUT_S,
         outstanding_max: int = OUTSTANDING_MAX,
     ) -> None:
         self._transport = transport
@@ -131,11 +133,11 @@ class Executor:
         self.retries = RetryBudget()
         self._routes = Routes()
         self._map = PartitionMap()
-        self._lanes: dict[int, Lane] = {}
+        self._lanes: dict[int, Lane] = {}  # by node
         self._outstanding = 0
-        self._paused: list[tuple[float, int, PendingRequest, int]] = []
-        self._order = count()
-        self._awaiting: list[tuple[PendingRequest, int]] = []
+        self._retry_heap: list[tuple[float, int, PendingRequest, int]] = []  # (due time, order, request, node or 0)
+        self._retry_order = count()
+        self._awaiting_catalog: list[tuple[PendingRequest, int]] = []  # with `AwaitCatalog.schema_version`
         self._refreshing: asyncio.Task[None] | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._ticks = 0
@@ -154,6 +156,7 @@ class Executor:
 
     def submit(self, call: Call, done: Done) -> None:
         """Send `call`. `done` gets the reply (never a refusal) or an ApiError once, possibly before this returns."""
+        # A call that resolves a transaction is never shed, because that would leave items locked.
         if (self._outstanding >= self._outstanding_max and not settles(call)) or self._closed:
             done(unavailable(_SHUTTING_DOWN) if self._closed else overloaded(may_have_written=not is_client_read(call)))
             return
@@ -161,23 +164,23 @@ class Executor:
         try:
             partition = _named(topology, call) if call.partition else topology.partition_for(call.table.id, call.key)
         except LookupError:
-            partition = _NOWHERE
+            partition = _NO_PARTITION
         now = self._clock.boottime()
         request = PendingRequest(call, done, now + self._request_time, partition)
         self._outstanding += 1
         if self._timer is None:
-            self._arm()
+            self._start_timer()
         if self.clients:
             request.deadline = self.clients.of(call, request.deadline)
         if request.deadline <= now:
             self._finish(request, out_of_time(request))
-        elif partition is _NOWHERE:
+        elif partition is _NO_PARTITION:
             self._without_partition(request)
         else:
             self._send(request, 0, now)
 
     async def call(self, call: Call) -> storage_pb2.Reply:
-        """The reply to `call`, never a refusal. Raises ApiError."""
+        """Send `call` and return its reply, which is never a refusal. Raises ApiError."""
         future: asyncio.Future[storage_pb2.Reply] = asyncio.get_running_loop().create_future()
 
         def done(result: storage_pb2.Reply | ApiError) -> None:
@@ -192,7 +195,7 @@ class Executor:
         return await future
 
     async def call_all(self, calls: Sequence[Call]) -> list[storage_pb2.Reply | ApiError]:
-        """The result of each call, in order. No task is made for any of them."""
+        """Send the calls concurrently, without a task for any, and return the reply or error of each, in order."""
         results: list[storage_pb2.Reply | ApiError | None] = [None] * len(calls)
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         left = len(calls)
@@ -215,15 +218,15 @@ class Executor:
         self.abandon()
 
     def abandon(self) -> None:
-        """Like `close`, but without waiting, for an abrupt shutdown."""
+        """Do the work of `close` synchronously, for an abrupt shutdown."""
         self._closed = True
-        requests = [request for _, _, request, _ in self._paused] + [request for request, _ in self._awaiting]
+        requests = [each for _, _, each, _ in self._retry_heap] + [each for each, _ in self._awaiting_catalog]
         for lane in self._lanes.values():
             requests += lane.take_all()
             lane.close()
         self._lanes.clear()
-        self._paused.clear()
-        self._awaiting.clear()
+        self._retry_heap.clear()
+        self._awaiting_catalog.clear()
         if self._timer is not None:
             self._timer.cancel()
         if self._refreshing is not None:
@@ -240,10 +243,10 @@ class Executor:
                 node = self._routes.any_node(request.partition, self._lanes, now)
             else:
                 node = self._routes.leader_node(request.partition, now)
-        lane = self._lanes.get(node) or self._open(node)
+        lane = self._lanes.get(node) or self._open_lane(node)
         if lane is None:
             self._routes.suspect(node, now)
-            self._next(request, after_break(self._routes, request.partition, node, request, now))
+            self._carry_out(request, after_break(self._routes, request.partition, node, request, now))
             return
         request.node = node
         if not request.call.any_replica:  # a lagging replica may answer those
@@ -253,7 +256,8 @@ class Executor:
     def _enabled(self, feature: Feature) -> bool:
         return self._catalog.topology.enabled(feature)
 
-    def _open(self, node: int) -> Lane | None:
+    def _open_lane(self, node: int) -> Lane | None:
+        """Open a lane to the node. Return None if the catalog lacks the node, or the executor is closed."""
         place = self._catalog.topology.node(node)
         if place is None or self._closed:
             return None
@@ -270,7 +274,7 @@ class Executor:
         self._lanes[node] = lane
         return lane
 
-    def _send_anew(self, request: PendingRequest, node: int, now: float) -> None:
+    def _resend(self, request: PendingRequest, node: int, now: float) -> None:
         """Route the request by the newest partition map and resend it."""
         if request.done is None:
             return
@@ -281,36 +285,39 @@ class Executor:
             self._without_partition(request)
             return
         if partition.id != request.partition.id:
-            if request.partition is not _NOWHERE and not call.follows_key:
+            if request.partition is not _NO_PARTITION and not call.follows_key:
                 self._finish(request, PartitionSplitError())
                 return
             node = request.epoch = 0
         request.partition = partition
+        # An eventually consistent Query stops insisting on the leader once its time for that is over.
         if 0 < request.call.leader_until <= now:
             request.call.prefer_leader(0)
             request.epoch = 0
         self._send(request, node, now)
 
     def _without_partition(self, request: PendingRequest) -> None:
+        """Fail a request whose table is gone or whose partition has split. Otherwise wait for a newer catalog."""
         call, topology = request.call, self.topology
         if topology.table(call.table.id) is None:
             self._finish(request, StalePlanError())
-        elif _superseded(topology, call):
+        elif _is_superseded(topology, call):
             self._finish(request, PartitionSplitError())
         else:
-            self._next(request, AwaitCatalog(0))
+            self._carry_out(request, AwaitCatalog(0))
 
     # --- replies ---
 
     def _replied(self, lane: Lane, batch: storage_pb2.ReplyBatch) -> None:
+        """Match a batch of replies to the lane's requests, and finish each request or handle its refusal."""
         self._routes.heard(lane.node)
-        take = lane.unanswered.pop
+        pop = lane.unanswered.pop
         answered: list[tuple[PendingRequest | None, storage_pb2.Reply]] = []
         for reply in batch.replies[:]:
-            if reply.count:
-                answered += [(take(id_, None), each) for id_, each in enumerate(replies_to_group(reply), reply.id)]
+            if reply.count:  # one reply for a group of requests with consecutive ids
+                answered += [(pop(id_, None), each) for id_, each in enumerate(replies_to_group(reply), reply.id)]
             else:
-                answered.append((take(reply.id, None), reply))
+                answered.append((pop(reply.id, None), reply))
         lane.answered()  # first, so that the node works on the held writes while clients get their responses
         for request, reply in answered:
             if request is None or request.done is None:
@@ -327,6 +334,7 @@ class Executor:
             self._finish(request, corrupt() if result == "failure" and is_corruption(reply.failure) else reply)
 
     def _refused(self, request: PendingRequest, node: int, refusal: common_pb2.Refusal) -> None:
+        """Learn any split that the refusal reports, and retry or fail the request."""
         if refusal.HasField("split"):
             self._map.learn(request.partition.id, Split(refusal.split.cut, refusal.split.left, refusal.split.right))
         elif refusal.reason == refusal.OUT_OF_RANGE and not request.call.follows_key:
@@ -339,31 +347,34 @@ class Executor:
         call = request.call
         may_have_written = settles(call) or (bool(request.hops or request.pauses) and not is_client_read(call))
         sent = SentVersions(call.table.schema_version, request.epoch, request, call.any_replica, may_have_written)
-        self._next(request, after_refusal(self._routes, request.partition, node, refusal, sent, now))
+        self._carry_out(request, after_refusal(self._routes, request.partition, node, refusal, sent, now))
 
     def _broken(self, lane: Lane) -> None:
+        """Discard a broken lane, avoid its node for a while, and retry its requests elsewhere."""
         if self._lanes.get(lane.node) is lane:
             del self._lanes[lane.node]
         now = self._clock.boottime()
         self._routes.suspect(lane.node, now)
         for request in lane.take_all():
-            self._next(request, after_break(self._routes, request.partition, lane.node, request, now))
+            self._carry_out(request, after_break(self._routes, request.partition, lane.node, request, now))
 
-    def _next(self, request: PendingRequest, what: Next) -> None:
-        match what:
+    def _carry_out(self, request: PendingRequest, decision: Next) -> None:
+        """Act on a routing decision: schedule a retry, wait for a newer catalog, or fail the request."""
+        match decision:
             case Retry(node, pause):
                 # Use the heap even without a pause, so that a request is never resent from within its own failure.
-                heappush(self._paused, (self._clock.boottime() + pause, next(self._order), request, node))
+                heappush(self._retry_heap, (self._clock.boottime() + pause, next(self._retry_order), request, node))
                 if not pause:
                     asyncio.get_running_loop().call_soon(self._send_due)
             case AwaitCatalog(schema_version):
-                self._awaiting.append((request, schema_version))
+                self._awaiting_catalog.append((request, schema_version))
                 if self._refreshing is None:
                     self._refreshing = asyncio.create_task(self._refresh())
             case Fail(error):
                 self._finish(request, error)
 
     def _finish(self, request: PendingRequest, result: storage_pb2.Reply | ApiError) -> None:
+        """Pass the result to the request's callback, unless the request has finished already."""
         done = request.done
         if done is None:
             return
@@ -378,34 +389,34 @@ class Executor:
         """Get the newest catalog once for all requests that wait for it, then send or end them."""
         await self._catalog.refresh()
         self._refreshing = None
-        awaiting, self._awaiting = self._awaiting, []
+        awaiting, self._awaiting_catalog = self._awaiting_catalog, []
         for request, schema_version in awaiting:
             table = self._catalog.topology.table(request.call.table.id)
             if table is None or (schema_version and table.schema_version >= schema_version):
                 self._finish(request, StalePlanError())
             else:
-                self._next(request, request.again(0, news=False))
+                self._carry_out(request, request.again(0, has_new_hint=False))
 
-    # --- time ---
+    # --- the timer ---
 
-    def _arm(self) -> None:
+    def _start_timer(self) -> None:
         self._swept_at = self._clock.boottime()
-        self._timer = asyncio.get_running_loop().call_later(TICK, self._tick)
+        self._timer = asyncio.get_running_loop().call_later(TICK_INTERVAL_S, self._tick)
 
     def _tick(self) -> None:
         self._timer = None
         self.sweep()
         if self._outstanding and not self._closed:
-            self._arm()
+            self._start_timer()
 
     def sweep(self) -> None:
         """Check backoffs, silent nodes and deadlines once."""
         self._send_due()
         now = self._clock.boottime()
-        stalled, self._swept_at = max(0.0, now - self._swept_at - COUNTED_SECONDS_MAX), now
+        stalled_s, self._swept_at = max(0.0, now - self._swept_at - COUNTED_SECONDS_MAX), now
         for lane in list(self._lanes.values()):
-            lane.heard_at = min(now, lane.heard_at + stalled)
-            lane.look_after(now)
+            lane.heard_at = min(now, lane.heard_at + stalled_s)
+            lane.release_overdue_writes(now)
             since = lane.silent_since()
             if since is not None and now - since >= self._silence:
                 lane.break_off()
@@ -414,9 +425,10 @@ class Executor:
             self._end_overdue(now)
 
     def _send_due(self) -> None:
+        """Resend the requests whose backoff has ended, as far as their deadlines and the retry budget allow."""
         now = self._clock.boottime()
-        while self._paused and self._paused[0][0] <= now:
-            _, _, request, node = heappop(self._paused)
+        while self._retry_heap and self._retry_heap[0][0] <= now:
+            _, _, request, node = heappop(self._retry_heap)
             if request.deadline <= now:
                 self._finish(request, out_of_time(request))
             elif (
@@ -424,25 +436,26 @@ class Executor:
                 or settles(request.call)
                 or self.retries.take(request.partition.id, request.size, now)
             ):
-                self._send_anew(request, node, now)
+                self._resend(request, node, now)
             else:
-                heappush(self._paused, (now + PAUSE_MAX, next(self._order), request, 0))
+                heappush(self._retry_heap, (now + PAUSE_MAX, next(self._retry_order), request, 0))
 
     def _end_overdue(self, now: float) -> None:
-        requests = [request for _, _, request, _ in self._paused] + [request for request, _ in self._awaiting]
+        """Fail the requests whose deadline has passed, and drop state that is no longer needed."""
+        requests = [each for _, _, each, _ in self._retry_heap] + [each for each, _ in self._awaiting_catalog]
         for lane in self._lanes.values():
             requests += lane.requests()
         for request in requests:
             if (self.clients.of(request.call, request.deadline) if self.clients else request.deadline) <= now:
                 self._finish(request, out_of_time(request))
         for lane in list(self._lanes.values()):
-            lane.drop_answered()
+            lane.drop_finished()
         self.retries.forget_full(now)
         self._routes.keep_only(self.topology.partition)
 
 
 def _named(topology: Topology, call: Call) -> Partition:
-    """The partition that the call names. Raises LookupError if it is unknown or cannot serve the call any more."""
+    """Return the partition that the call names. Raises LookupError if it is unknown or can no longer serve the call."""
     partition = topology.partitions[call.partition]
     state = partition.state
     if state is PartitionState.ACTIVE or (state is PartitionState.SEALED and reads_changes(call.operation)):
@@ -450,13 +463,13 @@ def _named(topology: Topology, call: Call) -> Partition:
     raise LookupError(f"partition {partition.id} is {state.name}")
 
 
-def _superseded(topology: Topology, call: Call) -> bool:
-    """Whether a descendant owns the key of a call that names its partition. Children have higher ids."""
+def _is_superseded(topology: Topology, call: Call) -> bool:
+    """Return whether the partition that the call names has split: a child, whose id is higher, owns the call's key."""
     try:
         return 0 < call.partition < topology.partition_for(call.table.id, call.key).id
     except LookupError:
         return False
 
 
-_NOWHERE = Partition(0, 0, b"", b"", ())
+_NO_PARTITION = Partition(0, 0, b"", b"", ())
 """A placeholder until the map has the call's partition."""

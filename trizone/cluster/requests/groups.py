@@ -1,5 +1,8 @@
 """Combines the concurrent writes, prepares or commits of one partition into one request, and expands its reply.
 
+messages.py calls `grouped` when a lane builds a message for a storage node, and the executor calls `replies_to_group`.
+Prepares and commits are the two phases of transactions over several partitions.
+
 A group is sent, evaluated, logged and applied as a unit. Each call keeps its own ids, so a node can also answer the
 calls in parts, and a retry may join any other group.
 """
@@ -19,11 +22,11 @@ from trizone.cluster.requests.writes import GROUP_BYTES_MAX, PlainPut
 from trizone.cluster.wire import storage_pb2
 
 GROUP_WRITES_MAX: Final = 100
-"""The items of one group. A retry scans the whole group, so groups stay small."""
+"""The most items in one group. A retry scans the whole group, so groups stay small."""
 
 _Operation = TypeVar("_Operation")
 _Write: TypeAlias = PlainPut | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete
-_Share: TypeAlias = tuple[Sequence[bytes], int]
+_Contribution: TypeAlias = tuple[Sequence[bytes], int]
 """The row keys and the bytes that a call adds to a group."""
 
 
@@ -40,14 +43,18 @@ class CallGroup(ABC, Generic[_Operation]):
 
     @staticmethod
     @abstractmethod
-    def share(operation: _Operation, call: Call) -> _Share | None:
-        """What the call adds to a group; None if it must travel alone."""
+    def share(operation: _Operation, call: Call) -> _Contribution | None:
+        """Return the row keys and the bytes that the call would add to a group, or None if it must travel alone."""
 
     @abstractmethod
-    def _fill_operation(self, sent: storage_pb2.Request, operations: list[_Operation]) -> None: ...
+    def _fill_operation(self, sent: storage_pb2.Request, operations: list[_Operation]) -> None:
+        """Write the calls' operations into `sent`. It may reorder `requests` to match the message."""
 
     def fill(self, sent: storage_pb2.Request, first_id: int, now: float) -> None:
-        """Write the group into a request, with the earliest deadline: the calls that have time left are sent again."""
+        """Write the group into the request `sent`. Its calls get consecutive ids from `first_id`.
+
+        The request has the earliest of their deadlines. If that passes, the calls that have time left are sent again.
+        """
         operations: list[Any] = [each.call.operation for each in self.requests]
         self._fill_operation(sent, operations)
         sent.id = first_id
@@ -64,10 +71,10 @@ class CallGroup(ABC, Generic[_Operation]):
 
 
 class _WriteGroup(CallGroup[_Write]):
-    """Puts, updates and deletes."""
+    """A group of puts and updates, or of deletes, sent as one `Writes` message."""
 
     @staticmethod
-    def share(operation: _Write, call: Call) -> _Share | None:
+    def share(operation: _Write, call: Call) -> _Contribution | None:
         if not call.operation_id:
             return None
         return (operation.key,), operation.size if isinstance(operation, PlainPut) else operation.ByteSize()
@@ -85,6 +92,7 @@ class _WriteGroup(CallGroup[_Write]):
                 others.append(request)
                 other_keys.append(write.key)
                 getattr(writes.actions.add(), BY_TYPE[type(write)].field).CopyFrom(write)
+        # The message lists the plain puts first, and the requests' ids must follow the same order.
         self.requests = plain + others
         writes.keys.extend(keys + other_keys)
         writes.operation_ids.extend([each.call.operation_id for each in self.requests])
@@ -98,10 +106,13 @@ class _DeleteGroup(_WriteGroup):
 
 
 class _OlderWriteGroup(_WriteGroup):
-    """Below `Feature.PARTIAL_REPLIES` a node does not bound the items that it returns for a group."""
+    """A group of writes below `Feature.PARTIAL_REPLIES`, where writes that may return an item travel alone.
+
+    At those levels a node does not bound the size of the items that it returns for a group.
+    """
 
     @staticmethod
-    def share(operation: _Write, call: Call) -> _Share | None:
+    def share(operation: _Write, call: Call) -> _Contribution | None:
         if isinstance(operation, storage_pb2.Update):
             is_alone = bool(operation.return_values or operation.condition_return_old)
         else:
@@ -110,10 +121,10 @@ class _OlderWriteGroup(_WriteGroup):
 
 
 class _PrepareGroup(CallGroup[storage_pb2.Prepare]):
-    """Prepares. Their reply holds only sizes."""
+    """A group of prepares. Its reply holds only sizes, so a prepare whose caller may need more travels alone."""
 
     @staticmethod
-    def share(operation: storage_pb2.Prepare, call: Call) -> _Share | None:
+    def share(operation: storage_pb2.Prepare, call: Call) -> _Contribution | None:
         if not call.brief and call.table.indexes:
             return None
         return operation.keys[:], operation.ByteSize()
@@ -126,10 +137,10 @@ class _PrepareGroup(CallGroup[storage_pb2.Prepare]):
 
 
 class _CommitGroup(CallGroup[storage_pb2.Finish]):
-    """Commits. Only the leader knows the size of their items."""
+    """A group of commits; aborts travel alone. They count as 0 bytes: only the leader knows the size of their items."""
 
     @staticmethod
-    def share(operation: storage_pb2.Finish, call: Call) -> _Share | None:  # noqa: ARG004
+    def share(operation: storage_pb2.Finish, call: Call) -> _Contribution | None:  # noqa: ARG004
         return (operation.keys[:], 0) if operation.commit else None
 
     def _fill_operation(self, sent: storage_pb2.Request, operations: list[storage_pb2.Finish]) -> None:
@@ -138,39 +149,40 @@ class _CommitGroup(CallGroup[storage_pb2.Finish]):
             add().CopyFrom(commit)
 
 
-_Kinds: TypeAlias = Mapping[type, type[CallGroup[Any]]]
+_GroupClasses: TypeAlias = Mapping[type, type[CallGroup[Any]]]
 _PUTS_AND_UPDATES: Final = (PlainPut, storage_pb2.Put, storage_pb2.Update)
-_OLDER_KINDS: Final[_Kinds] = dict.fromkeys(_PUTS_AND_UPDATES, _OlderWriteGroup)
-_STEPS: Final[_Kinds] = {storage_pb2.Prepare: _PrepareGroup, storage_pb2.Finish: _CommitGroup}
-_KINDS_BY_LEVEL: Final[Mapping[Feature, _Kinds]] = {
+_OLDER_WRITE_GROUPS: Final[_GroupClasses] = dict.fromkeys(_PUTS_AND_UPDATES, _OlderWriteGroup)
+_TRANSACTION_GROUPS: Final[_GroupClasses] = {storage_pb2.Prepare: _PrepareGroup, storage_pb2.Finish: _CommitGroup}
+# The group class for each type of operation, by feature level. The first level that is enabled applies.
+_GROUPS_BY_LEVEL: Final[Mapping[Feature, _GroupClasses]] = {
     Feature.PARTIAL_REPLIES: {
         **dict.fromkeys(_PUTS_AND_UPDATES, _WriteGroup),
         storage_pb2.Delete: _DeleteGroup,
-        **_STEPS,
+        **_TRANSACTION_GROUPS,
     },
-    Feature.TRANSACTION_GROUPS: {**_OLDER_KINDS, **_STEPS},
-    Feature.MULTI_WRITES: _OLDER_KINDS,
+    Feature.TRANSACTION_GROUPS: {**_OLDER_WRITE_GROUPS, **_TRANSACTION_GROUPS},
+    Feature.MULTI_WRITES: _OLDER_WRITE_GROUPS,
 }
 
 
 def grouped(
     requests: Sequence[PendingRequest], enabled: Callable[[Feature], bool]
 ) -> tuple[Sequence[PendingRequest], list[CallGroup[Any]]]:
-    """Split the requests into single ones and the groups that the cluster's feature level allows."""
-    if len(requests) == 1 or (level := next(filter(enabled, _KINDS_BY_LEVEL), None)) is None:
+    """Return the requests that travel alone, and the groups of two or more that the cluster's feature level allows."""
+    if len(requests) == 1 or (level := next(filter(enabled, _GROUPS_BY_LEVEL), None)) is None:
         return requests, []
-    kinds = _KINDS_BY_LEVEL[level]
+    classes = _GROUPS_BY_LEVEL[level]
     alone: list[PendingRequest] = []
     groups: list[CallGroup[Any]] = []
-    newest: dict[tuple[type, int], CallGroup[Any]] = {}  # by kind and partition
+    open_groups: dict[tuple[type, int], CallGroup[Any]] = {}  # the newest of each class and partition
     for request in requests:
         call = request.call
-        kind = kinds.get(type(call.operation))
-        if kind is not None and (share := kind.share(call.operation, call)) is not None:
+        group_class = classes.get(type(call.operation))
+        if group_class is not None and (share := group_class.share(call.operation, call)) is not None:
             keys, size = share
-            group = newest.get((kind, request.partition.id))
+            group = open_groups.get((group_class, request.partition.id))
             if group is None or group.size + size > GROUP_BYTES_MAX or len(group.keys) + len(keys) > GROUP_WRITES_MAX:
-                group = newest[kind, request.partition.id] = kind(request)
+                group = open_groups[group_class, request.partition.id] = group_class(request)
                 groups.append(group)
             if request.epoch == group.epoch and call.table is group.table and group.keys.isdisjoint(keys):
                 group.requests.append(request)
@@ -178,34 +190,37 @@ def grouped(
                 group.size += size
                 continue
         alone.append(request)
-    together = [group for group in groups if len(group.requests) > 1]
-    if not together:
+    real_groups = [group for group in groups if len(group.requests) > 1]
+    if not real_groups:
         return requests, []
-    return alone + [group.requests[0] for group in groups if len(group.requests) == 1], together
+    return alone + [group.requests[0] for group in groups if len(group.requests) == 1], real_groups
 
 
 def replies_to_group(reply: storage_pb2.Reply) -> list[storage_pb2.Reply]:
-    """The reply to each call of a group, in order. Equal replies may be one object, so their ids mean nothing."""
-    of_all, node_ms = reply.transact, reply.node_ms
-    if of_all.counts:
-        old, new = of_all.old_sizes[:], of_all.new_sizes[:]
-        ends = pairwise(accumulate(of_all.counts[:], initial=0))
-        return [_prepared(old[start:end], new[start:end]) for start, end in ends]
-    if of_all.old_sizes:
-        sizes = list(zip(of_all.old_sizes[:], of_all.new_sizes[:], strict=True))
-        replies = {pair: _written(*pair, node_ms) for pair in set(sizes)}
+    """Expand a group's reply into one reply per call, in order.
+
+    Equal replies may be one object, so ids mean nothing.
+    """
+    combined, node_ms = reply.transact, reply.node_ms
+    if combined.counts:  # prepares: each takes its count of the sizes
+        old, new = combined.old_sizes[:], combined.new_sizes[:]
+        ends = pairwise(accumulate(combined.counts[:], initial=0))
+        return [_prepare_reply(old[start:end], new[start:end]) for start, end in ends]
+    if combined.old_sizes:  # writes that all succeeded and return only their sizes
+        sizes = list(zip(combined.old_sizes[:], combined.new_sizes[:], strict=True))
+        replies = {pair: _write_reply(*pair, node_ms) for pair in set(sizes)}
         return [replies[pair] for pair in sizes]
-    if of_all.results:
+    if combined.results:  # writes with a full result each
         return [
             storage_pb2.Reply(node_ms=node_ms, failure=result.failure)
             if result.HasField("failure")
             else storage_pb2.Reply(node_ms=node_ms, write=result.write)
-            for result in of_all.results
+            for result in combined.results
         ]
     return [reply] * reply.count  # commits, or the refusal or failure of a whole group
 
 
-def _prepared(old_sizes: list[int], new_sizes: list[int]) -> storage_pb2.Reply:
+def _prepare_reply(old_sizes: list[int], new_sizes: list[int]) -> storage_pb2.Reply:
     reply = storage_pb2.Reply()
     sizes = reply.transact
     sizes.old_sizes.extend(old_sizes)
@@ -213,7 +228,7 @@ def _prepared(old_sizes: list[int], new_sizes: list[int]) -> storage_pb2.Reply:
     return reply
 
 
-def _written(old_size: int, new_size: int, node_ms: int) -> storage_pb2.Reply:
+def _write_reply(old_size: int, new_size: int, node_ms: int) -> storage_pb2.Reply:
     reply = storage_pb2.Reply()  # setting fields one by one is twice as fast as the constructor
     reply.node_ms = node_ms
     write = reply.write

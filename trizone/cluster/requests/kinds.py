@@ -1,4 +1,8 @@
-"""The facts about each kind of request that routers and storage nodes act on."""
+"""Describes each kind of request to a storage node in one table, `BY_TYPE`, by the class of its protobuf message.
+
+Routers consult it to batch, route and shed requests. Storage nodes consult it to check a request's keys, and to decide
+what a full disk still accepts. A new operation needs one row here.
+"""
 
 from __future__ import annotations
 
@@ -24,25 +28,28 @@ def _no_keys(_: object) -> Sequence[bytes]:
 
 
 class Kind(msgspec.Struct, frozen=True):
-    """One alternative of `Request.operation`. The functions take its message.
-
-    `keys`: the row keys that the partition must own. `reads`: it adds nothing to the log for its own sake.
-    `reads_items`: for a client. `writes_items`: a client's write that global indexes must follow. `one_item`: it
-    follows its key after a split. `settles`: it ends a transaction, so it is never shed or refused for a new schema.
-    `gathers`: the router holds it while writes are in flight. `shrinks`: a full disk accepts it. `is_bulk`: no client
-    waits for it.
-    """
+    """The properties of one alternative of `Request.operation`. The attributes that are functions take its message."""
 
     field: str
+    """The name of its field in `Request`."""
     keys: Callable[[Any], Sequence[bytes]] = _no_keys
+    """Returns the row keys that the partition must own."""
     reads: bool = False
+    """Whether it is a read: it adds nothing to the log for its own sake."""
     reads_items: bool = False
+    """Whether it reads items for a client."""
     writes_items: bool = False
+    """Whether it is a client's write that global indexes must follow."""
     one_item: bool = False
+    """Whether it concerns a single item, so that after a split it goes to the child that owns the key."""
     settles: bool = False
+    """Whether it commits or aborts a transaction. If so, it is never shed, or refused for a new schema."""
     gathers: Callable[[Any], bool] = _never
+    """Returns whether the router holds it back while earlier writes are in flight, to send several together."""
     shrinks: Callable[[Any], bool] = _never
+    """Returns whether a node accepts it even when its disk is full, as it does a delete."""
     is_bulk: Callable[[Any], bool] = _never
+    """Returns whether it is background work, for which no client waits."""
 
 
 def _key(operation: pb.Get | pb.Put | pb.Update | pb.Delete) -> Sequence[bytes]:
@@ -66,6 +73,7 @@ def _keys_of_all(calls: Iterable[pb.Prepare | pb.Finish]) -> Sequence[bytes]:
 
 
 def _only_deletes(writes: pb.Writes) -> bool:
+    """Return whether these writes are independent deletes, with no put or update and not a transaction."""
     return not writes.atomic and not any(writes.items) and all(each.HasField("delete") for each in writes.actions)
 
 
@@ -100,7 +108,7 @@ BY_TYPE: Final[dict[type, Kind]] = {
     pb.IndexWrite: Kind("index_write", _row_keys),
     # The journal's copy is on this region's disks already, and deletes that free space may follow it.
     pb.RegionalWrite: Kind("regional_write", _row_keys, shrinks=lambda write: write.from_journal),
-    pb.Evaluate: Kind("evaluate", _action_keys, shrinks=lambda of: all(each.HasField("delete") for each in of.actions)),
+    pb.Evaluate: Kind("evaluate", _action_keys, shrinks=lambda op: all(each.HasField("delete") for each in op.actions)),
     pb.ReadChanges: Kind("read_changes", reads=True),
     pb.ReadRegion: Kind("read_region", reads=True),
     pb.DropTombstones: Kind("drop_tombstones", reads=True),
@@ -111,5 +119,5 @@ _BY_FIELD: Final = {kind.field: kind for kind in BY_TYPE.values()}
 
 
 def kind_of(request: pb.Request) -> Kind:
-    """The kind of the request's operation."""
+    """Return the kind of the request's operation."""
     return _BY_FIELD[request.WhichOneof("operation")]

@@ -1,7 +1,9 @@
-"""The stream from this process to one storage node: requests go out in batches, replies come back by id.
+"""Batches the requests from this process to one storage node onto one stream, on which replies come back by id.
 
-Requests submitted in one loop iteration, or during a send, share the next batch. Writes are also held while earlier
-writes are in flight. `SendPolicy` says when either have waited enough.
+The executor keeps one lane for each node. A request is first `waiting`, and `unanswered` once it is sent. Requests
+submitted in one iteration of the event loop, or during a send, share the next batch. While earlier writes are in
+flight, a new write starts as `held`, so that writes travel in fewer and fuller messages. `SendPolicy` says when waiting
+or held requests must leave early.
 """
 
 from __future__ import annotations
@@ -31,7 +33,9 @@ BATCH_BYTES_MAX = 1 << 18
 """A message with several requests is cut at this size: the node processes one while the next is in transit."""
 SMALL_BYTES = 16 << 10
 LARGE_BYTES_AT_ONCE = 1 << 20
-"""Larger requests leave behind the small ones, and only so many bytes at a time, so that later small ones pass too."""
+"""Requests above `SMALL_BYTES` are sent after the small ones, and only about this many bytes of them at a time, so that
+later small requests can overtake the rest.
+"""
 
 _log = logging.getLogger(__name__)
 
@@ -57,7 +61,7 @@ class Lane:
         self.node = node
         self.waiting: list[PendingRequest] = []
         self.held: list[PendingRequest] = []  # writes held until those in flight are answered
-        self.unanswered: dict[int, PendingRequest] = {}
+        self.unanswered: dict[int, PendingRequest] = {}  # by request id; the executor removes those that are answered
         self.heard_at = clock.boottime()  # the last sign of life, or when requests became outstanding
         self._address = address
         self._cluster_id = cluster_id
@@ -66,50 +70,55 @@ class Lane:
         self._replied = replied
         self._enabled = enabled
         self._broken: Callable[[Lane], None] | None = broken
-        self._writes: list[int] = []  # ids of gathered writes that were sent; the last of them may be unanswered
+        self._writes_in_flight: list[int] = []  # ids of sent writes for which new ones are held; some may be answered
         self._policy = SendPolicy()
         self._last_id = 0
-        self._large: deque[PendingRequest] = deque()
-        self._cancelled: list[int] = []
+        self._large: deque[PendingRequest] = deque()  # requests above `SMALL_BYTES` that wait for their turn
+        self._cancelled: list[int] = []  # ids of abandoned requests, to report with the next batch
         self._stream: Stream | None = None
         self._sender: Sender | None = None
         self._running = asyncio.create_task(self._run())
 
     def submit(self, request: PendingRequest) -> None:
-        """Send `request` with the next batch, or with the next writes."""
-        if self._writes and gathers(request.call):
+        """Queue `request` for the next batch, or hold it if it is a write that can wait for those in flight."""
+        if self._writes_in_flight and gathers(request.call):
             self.held.append(request)
             if len(self.held) >= self._policy.held_max:
-                self._release()  # enough for a full message, which the leader decides while it replicates the last
+                self._release_held()  # enough for a full message, which the leader decides while it replicates the last
             return
         if not self.waiting:
             if not self.unanswered and not self._large:
                 self.heard_at = self._clock.boottime()
             self._wake()
         self.waiting.append(request)
+        # With enough requests waiting, send in the middle of this loop iteration, so that the node can start.
         if len(self.waiting) < self._policy.read_part or self._sender is None:
             return
         if BY_TYPE[type(request.call.operation)].reads_items or len(self.waiting) >= self._policy.write_part:
             self._sender.send_now()
 
     def answered(self) -> None:
-        """Call after removing requests from `unanswered`. Sends the held writes if none is in flight."""
-        writes = self._writes
+        """Release the held writes if no write is in flight any more.
+
+        Call it after removing requests from `unanswered`.
+        """
+        writes = self._writes_in_flight
         if writes:
             while writes and writes[-1] not in self.unanswered:  # checks each write once, however many reads there are
                 writes.pop()
             if not writes:
-                self._release()
+                self._release_held()
                 if len(self.waiting) >= PART_MIN and self._sender is not None:
                     self._sender.send_now()
 
-    def look_after(self, now: float) -> None:
-        """Send the writes that have been held for long enough."""
-        if self.held and self._policy.ends_hold(now):
-            self._release()
+    def release_overdue_writes(self, now: float) -> None:
+        """Release the held writes if they have waited long enough. The executor's timer calls this."""
+        if self.held and self._policy.is_hold_over(now):
+            self._release_held()
 
-    def _release(self) -> None:
-        self._writes.clear()
+    def _release_held(self) -> None:
+        """Move the held writes to the next batch, and stop holding new ones until another write is sent."""
+        self._writes_in_flight.clear()
         if self.held:
             self.waiting += self.held
             self.held.clear()
@@ -120,11 +129,11 @@ class Lane:
             self._sender.wake()
 
     def silent_since(self) -> float | None:
-        """Since when the node has been silent with requests outstanding; None if there are none."""
+        """Return the time since which the node has been silent with requests outstanding, or None if there are none."""
         return self.heard_at if self.unanswered or self.waiting or self._large else None
 
     def requests(self) -> list[PendingRequest]:
-        """All requests that are sent or wait to be, oldest first."""
+        """Return all requests that are sent or wait to be, oldest first."""
         return [*self.unanswered.values(), *self._large, *self.waiting, *self.held]
 
     def take_all(self) -> list[PendingRequest]:
@@ -134,11 +143,11 @@ class Lane:
         self.unanswered.clear()
         self.waiting.clear()
         self.held.clear()
-        self._writes.clear()
+        self._writes_in_flight.clear()
         return [request for request in requests if request.done is not None]
 
-    def drop_answered(self) -> None:
-        """Forget requests that were answered by other means, such as a passed deadline. The node may drop them too."""
+    def drop_finished(self) -> None:
+        """Forget sent requests that ended without a reply, such as by their deadline. Cancel those that allow it."""
         for id_, request in list(self.unanswered.items()):
             if request.done is None:
                 del self.unanswered[id_]
@@ -165,6 +174,7 @@ class Lane:
             self._running.cancel()
 
     async def _run(self) -> None:
+        """Open the stream, and pass each batch of replies to `replied` until the stream breaks."""
         try:
             stream = self._stream = await self._transport.open_stream(self._address, METHOD)
             self._sender = Sender(stream, self._messages, self.break_off)
@@ -179,18 +189,21 @@ class Lane:
         self.break_off()
 
     def _messages(self) -> list[bytes]:
-        """The queued requests as serialized batches, usually one."""
+        """Take the queued requests and cancellations, and return them as serialized batches, usually one.
+
+        The `Sender` calls this whenever it is ready to send.
+        """
         waiting, self.waiting = self.waiting, []
         self._policy.sending(len(self.unanswered) + len(waiting) + len(self.held))
-        messages = [self._serialized(requests) for requests in self._due(waiting)]
+        messages = [self._serialized(requests) for requests in self._select_batches(waiting)]
         if self._cancelled:
             cancelled, self._cancelled = self._cancelled, []
             batch = storage_pb2.RequestBatch(cluster_id=self._cluster_id, cancelled=cancelled)
             messages.append(batch.SerializeToString())
         return messages
 
-    def _due(self, waiting: list[PendingRequest]) -> list[list[PendingRequest]]:
-        """The requests to send now, by message: the small ones, then some of the large."""
+    def _select_batches(self, waiting: list[PendingRequest]) -> list[list[PendingRequest]]:
+        """Return the requests to send now, one list per message: the small ones, then some of the large."""
         due, large, total = [], self._large, 0
         for request in waiting:
             if request.done is None:
@@ -214,21 +227,22 @@ class Lane:
                 room -= request.size
         if large:
             self._wake()
-        return _cut(due) if due else []
+        return _split_into_messages(due) if due else []
 
     def _serialized(self, requests: list[PendingRequest]) -> bytes:
+        """Give the requests their ids, record them as unanswered, and return them as one serialized batch."""
         now = self._clock.boottime()
         message = message_of(self._cluster_id, requests, self._last_id + 1, now, self._enabled)
         self._last_id += len(requests)
         self.unanswered.update(message.requests)
         if writes := [id_ for id_, request in message.requests.items() if gathers(request.call)]:
-            self._writes += writes
+            self._writes_in_flight += writes
             self._policy.writes_sent_at = now
         return message.data
 
 
-def _cut(requests: list[PendingRequest]) -> list[list[PendingRequest]]:
-    """The requests by message."""
+def _split_into_messages(requests: list[PendingRequest]) -> list[list[PendingRequest]]:
+    """Cut the requests, in order, into lists within `BATCH_BYTES_MAX` and `BATCH_REQUESTS_MAX`."""
     parts, first, size = [], 0, 0
     for at, request in enumerate(requests):
         if at > first and (size + request.size > BATCH_BYTES_MAX or at - first >= BATCH_REQUESTS_MAX):

@@ -1,4 +1,7 @@
-"""Routing and retry decisions for requests. Pure: the time is an argument.
+"""Chooses the storage node for a request, and decides what follows a failed attempt. Pure: the time is an argument.
+
+The executor asks `Routes` where to send. It calls `after_refusal` when a node replies that it cannot serve a request,
+and `after_break` when a stream breaks, and carries out the decision that they return. An epoch is Raft's term.
 
 Known leaders are hints. They start as the catalog's preferred leaders, and refusals and replies correct them. A retry
 keeps its operation id. It is immediate if there is a new routing hint, at most `HOPS_MAX` times in a row; otherwise it
@@ -21,10 +24,11 @@ from trizone.dynamo.errors import ApiError, in_doubt, unavailable
 
 PAUSE_MIN = 0.020
 PAUSE_MAX = 0.100
+"""The bounds of the backoff before a retry, in seconds."""
 _BACKOFF = Backoff(PAUSE_MIN, PAUSE_MAX)
 HOPS_MAX = 2
 """Consecutive retries without backoff: enough to try each of three replicas once."""
-SUSPICION = 0.5
+SUSPICION_S = 0.5
 """Seconds for which a node that broke its stream or fell silent is asked only if there is no other."""
 
 KEYLESS_MAX = 30
@@ -46,15 +50,18 @@ class Retry:
 
 @dataclass(frozen=True, slots=True)
 class AwaitCatalog:
-    """Get the newest catalog first. `schema_version`: what the table must have reached for a new plan; 0: only the
-    partition map was wrong."""
+    """Fetch the newest catalog before going on.
+
+    Once the table has reached `schema_version`, the caller must plan the request anew. 0 means that only the partition
+    map was wrong, so the same request is sent again.
+    """
 
     schema_version: int
 
 
 @dataclass(frozen=True, slots=True)
 class Fail:
-    """Trying again would not help."""
+    """End the request with this error, because trying again would not help."""
 
     error: ApiError
 
@@ -63,15 +70,19 @@ Next: TypeAlias = Retry | AwaitCatalog | Fail
 
 
 class RetryCounts(msgspec.Struct, kw_only=True):
-    """A request's retry counters: consecutive immediate retries, and backoffs."""
+    """A request's retry counters.
+
+    `hops` counts its consecutive immediate retries, `pauses` all its backoffs, and `keyless` the consecutive refusals
+    by replicas that lack the table's encryption keys.
+    """
 
     hops: int = 0
     pauses: int = 0
     keyless: int = 0
 
-    def again(self, node: int, *, news: bool) -> Retry:
-        """Retry immediately if there is a new hint (`news`) and hops remain; otherwise back off."""
-        if news and self.hops < HOPS_MAX:
+    def again(self, node: int, *, has_new_hint: bool) -> Retry:
+        """Count and return a retry at `node`: immediate with a new hint if hops remain, else after a backoff."""
+        if has_new_hint and self.hops < HOPS_MAX:
             self.hops += 1
             return Retry(node, 0.0)
         self.hops = 0
@@ -82,7 +93,11 @@ class RetryCounts(msgspec.Struct, kw_only=True):
 
 @dataclass(frozen=True, slots=True)
 class SentVersions:
-    """The routing state with which a refused request was sent."""
+    """The routing state with which a refused request was sent.
+
+    `any_replica`: it does not need the leader. `may_have_written`: it may have taken effect, such as in an earlier
+    attempt, so an error must not promise that nothing was written.
+    """
 
     schema_version: int
     epoch: int
@@ -108,79 +123,81 @@ class Routes:
         self._epochs: dict[int, int] = {}  # partition → epoch, learned from refusals
         self._suspects: dict[int, float] = {}  # node → until when
         self._absent: dict[tuple[int, int], float] = {}  # (partition, node that has no replica of it) → until when
-        self._kept = 0
+        self._size_after_pruning = 0
 
     def keep_only(self, exists: Callable[[int], object]) -> None:
-        """Forget dropped partitions, once the hints have doubled since the last time."""
-        if self._size() > 2 * self._kept:
+        """Forget the partitions for which `exists` is false, once the hints have doubled since the last time."""
+        if self._size() > 2 * self._size_after_pruning:
             self._leaders = {partition: node for partition, node in self._leaders.items() if exists(partition)}
             self._epochs = {partition: epoch for partition, epoch in self._epochs.items() if exists(partition)}
             self._absent = {place: until for place, until in self._absent.items() if exists(place[0])}
-            self._kept = self._size()
+            self._size_after_pruning = self._size()
 
     def _size(self) -> int:
         return len(self._leaders) + len(self._epochs) + len(self._absent)
 
     def epoch(self, partition: int) -> int:
-        """The partition's latest known epoch; 0 if none."""
+        """Return the partition's latest known epoch, or 0."""
         return self._epochs.get(partition, 0)
 
     def leader_node(self, partition: Partition, now: float) -> int:
-        """The node for a request that needs the leader."""
+        """Return the presumed leader's node, or the next replica's if that node is avoided."""
         leader = self._leaders.get(partition.id)
         if leader is None:
             preferred = partition.replica(partition.preferred_leader)
             leader = preferred.node if preferred else partition.replicas[0].node
-        if not (self._suspects or self._absent) or not self._avoided(partition.id, leader, now):
+        if not (self._suspects or self._absent) or not self._is_avoided(partition.id, leader, now):
             return leader
         return self.next_node(partition, leader, now)
 
     def next_node(self, partition: Partition, after: int, now: float) -> int:
-        """The node of the partition's next member after `after`, skipping avoided nodes if possible."""
+        """Return the node of the partition's next replica after `after`, skipping avoided nodes if possible."""
         nodes = [place.node for place in partition.replicas]
         start = nodes.index(after) + 1 if after in nodes else 0
         ring = nodes[start:] + nodes[:start]
-        return next((node for node in ring if not self._avoided(partition.id, node, now)), ring[0])
+        return next((node for node in ring if not self._is_avoided(partition.id, node, now)), ring[0])
 
     def any_node(self, partition: Partition, loads: Mapping[int, LaneLoad], now: float) -> int:
-        """The node for a request that any replica can serve. `loads` has the nodes with an open stream.
+        """Return the node for a request that any replica can serve. `loads` has the nodes with an open stream.
 
         The leader's node is preferred unless it is much busier than the others. Leaders are spread over all nodes, so
         the load stays balanced, and the reads join messages that are sent anyway. The leader also has a client's latest
-        write, which followers learn of a beat later.
+        write, which followers learn of a heartbeat later.
         """
         leader = self.leader_node(partition, now)
         load = loads.get(leader)
         if load is None or len(load.unanswered) <= UNANSWERED_SLACK:
             return leader
-        return self._idlest(partition, leader, len(load.unanswered), loads, now)
+        return self._least_busy_node(partition, leader, len(load.unanswered), loads, now)
 
-    def _idlest(self, partition: Partition, leader: int, owed: int, loads: Mapping[int, LaneLoad], now: float) -> int:
-        """The node with the fewest outstanding requests, unless the leader's has only slightly more."""
-        best, least = leader, owed
+    def _least_busy_node(
+        self, partition: Partition, leader: int, leader_load: int, loads: Mapping[int, LaneLoad], now: float
+    ) -> int:
+        """Return the node with the fewest outstanding requests, unless the leader's has only moderately more."""
+        best, best_load = leader, leader_load
         for place in partition.replicas:
             load = loads.get(place.node)
-            owes = len(load.unanswered) if load is not None else 0
-            if owes < least and not self._avoided(partition.id, place.node, now):
-                best, least = place.node, owes
-        return best if owed > 2 * least + UNANSWERED_SLACK else leader
+            node_load = len(load.unanswered) if load is not None else 0
+            if node_load < best_load and not self._is_avoided(partition.id, place.node, now):
+                best, best_load = place.node, node_load
+        return best if leader_load > 2 * best_load + UNANSWERED_SLACK else leader
 
-    def _avoided(self, partition: int, node: int, now: float) -> bool:
+    def _is_avoided(self, partition: int, node: int, now: float) -> bool:
         """Whether the node is suspected, or recently reported that it has no replica of this partition."""
-        return self.suspected(node, now) or _until(self._absent, (partition, node), now)
+        return self.suspected(node, now) or _is_unexpired(self._absent, (partition, node), now)
 
     def suspected(self, node: int, now: float) -> bool:
-        """Whether the node failed recently."""
-        return _until(self._suspects, node, now)
+        """Return whether the node failed in the last `SUSPICION_S`, and has not answered since."""
+        return _is_unexpired(self._suspects, node, now)
 
     def suspect(self, node: int, now: float) -> None:
-        """The node broke its stream, could not be reached, or fell silent."""
-        self._suspects[node] = now + SUSPICION
+        """Avoid a node that broke its stream, was unreachable or fell silent, and forget which partitions it led."""
+        self._suspects[node] = now + SUSPICION_S
         for partition in [partition for partition, leader in self._leaders.items() if leader == node]:
             del self._leaders[partition]
 
     def heard(self, node: int) -> None:
-        """The node answered."""
+        """Stop suspecting a node, because it has answered."""
         if self._suspects:
             self._suspects.pop(node, None)
 
@@ -192,7 +209,7 @@ class Routes:
         return True
 
     def learn_epoch(self, partition: int, epoch: int) -> bool:
-        """The partition has reached `epoch`. False when that is older than what is known."""
+        """Record that the partition has reached `epoch`. Return False, and record nothing, if a later one is known."""
         if epoch < self._epochs.get(partition, 0):
             return False
         self._epochs[partition] = epoch
@@ -202,13 +219,13 @@ class Routes:
         """Discard the known epoch, to learn it again from the replicas."""
         self._epochs.pop(partition, None)
 
-    def absent(self, partition: int, node: int, now: float) -> None:
+    def note_missing_replica(self, partition: int, node: int, now: float) -> None:
         """Record that `node` lacks a replica that the map lists: its disk is new, or its catalog lags."""
-        self._absent[partition, node] = now + SUSPICION
-        self.disbelieve(partition, node)
+        self._absent[partition, node] = now + SUSPICION_S
+        self.forget_leader(partition, node)
 
-    def disbelieve(self, partition: int, node: int) -> None:
-        """`node` does not lead the partition."""
+    def forget_leader(self, partition: int, node: int) -> None:
+        """Drop the hint about the partition's leader, if it names `node`."""
         if self._leaders.get(partition) == node:
             del self._leaders[partition]
 
@@ -216,8 +233,8 @@ class Routes:
 _Key = TypeVar("_Key")
 
 
-def _until(times: dict[_Key, float], key: _Key, now: float) -> bool:
-    """Whether `now` is before the key's time; forgets a time that has passed."""
+def _is_unexpired(times: dict[_Key, float], key: _Key, now: float) -> bool:
+    """Return whether `now` is before the key's expiry time in `times`. An entry that has expired is deleted."""
     until = times.get(key)
     if until is None:
         return False
@@ -230,7 +247,7 @@ def _until(times: dict[_Key, float], key: _Key, now: float) -> bool:
 def after_refusal(
     routes: Routes, partition: Partition, node: int, refusal: common_pb2.Refusal, sent: SentVersions, now: float
 ) -> Next:
-    """What to do with a request that `node` refused. Learns from the refusal."""
+    """Update `routes` from the refusal by `node`, and return what to do with the request."""
     sent.tries.keyless = sent.tries.keyless + 1 if refusal.reason == _Reason.KEY_UNAVAILABLE else 0
     match refusal.reason:
         case _Reason.KEY_REFUSED:  # a ValidationException promises that nothing was written
@@ -240,7 +257,7 @@ def after_refusal(
         case _Reason.NOT_READY | _Reason.OVERLOADED | _Reason.NOT_LEADER if sent.any_replica:
             if refusal.reason == _Reason.NOT_LEADER and refusal.leader_node:
                 routes.learn(partition.id, refusal.leader_node, refusal.epoch)
-            return sent.tries.again(routes.next_node(partition, node, now), news=True)
+            return sent.tries.again(routes.next_node(partition, node, now), has_new_hint=True)
         case _Reason.NOT_LEADER | _Reason.KEY_UNAVAILABLE:
             return _not_leader(routes, partition, node, refusal, sent, now)
         case _Reason.STALE_EPOCH:
@@ -249,56 +266,62 @@ def after_refusal(
             return _not_leader(routes, partition, node, refusal, sent, now)
         case _Reason.NOT_READY:
             routes.learn(partition.id, node, refusal.epoch)
-            return sent.tries.again(node, news=False)
+            return sent.tries.again(node, has_new_hint=False)
         case _Reason.OVERLOADED:
-            return sent.tries.again(node, news=False)
+            return sent.tries.again(node, has_new_hint=False)
         case _Reason.NO_SUCH_PARTITION:
-            routes.absent(partition.id, node, now)
+            routes.note_missing_replica(partition.id, node, now)
             return AwaitCatalog(0)
         case _Reason.OUT_OF_RANGE:
             return _out_of_range(routes, node, refusal, sent)
         case _Reason.SCHEMA_CHANGED:
             if refusal.schema_version > sent.schema_version:
                 return AwaitCatalog(refusal.schema_version)
-            return sent.tries.again(node, news=False)  # the node's catalog is older than ours
+            return sent.tries.again(node, has_new_hint=False)  # the node's catalog is older than ours
         case _Reason.DISK_FULL:
             return Fail(DiskFullError(refusal.detail))
         case _Reason.WRONG_CLUSTER:
             routes.suspect(node, now)  # another cluster's node has taken over the address
-            return sent.tries.again(routes.next_node(partition, node, now), news=False)
-    return sent.tries.again(0, news=False)
+            return sent.tries.again(routes.next_node(partition, node, now), has_new_hint=False)
+    return sent.tries.again(0, has_new_hint=False)
 
 
 def after_break(routes: Routes, partition: Partition, node: int, tries: RetryCounts, now: float) -> Next:
-    """What to do with a request whose node disconnected or fell silent. Its outcome is unknown."""
-    return tries.again(routes.next_node(partition, node, now), news=True)
+    """Return a retry at the next replica, for a request whose node disconnected or fell silent.
+
+    Its outcome is unknown.
+    """
+    return tries.again(routes.next_node(partition, node, now), has_new_hint=True)
 
 
 def _not_leader(
     routes: Routes, partition: Partition, node: int, refusal: common_pb2.Refusal, sent: SentVersions, now: float
 ) -> Next:
-    routes.disbelieve(partition.id, node)
+    """Retry at the leader that the refusal names, unless that hint is stale or suspected; then try the next replica."""
+    routes.forget_leader(partition.id, node)
     hint = refusal.leader_node
     if hint and hint != node and routes.learn(partition.id, hint, refusal.epoch) and not routes.suspected(hint, now):
-        return sent.tries.again(hint, news=True)
+        return sent.tries.again(hint, has_new_hint=True)
     routes.learn_epoch(partition.id, refusal.epoch)
-    return sent.tries.again(routes.next_node(partition, node, now), news=True)
+    return sent.tries.again(routes.next_node(partition, node, now), has_new_hint=True)
 
 
 def _out_of_range(routes: Routes, node: int, refusal: common_pb2.Refusal, sent: SentVersions) -> Next:
+    """Route again if the refusal describes the split that moved the key; otherwise wait for a newer catalog."""
     if not refusal.HasField("split"):
         return AwaitCatalog(0)
     for child in (refusal.split.left, refusal.split.right):
         routes.learn(child, refusal.leader_node or node)  # the parent's leader is their first
-    return sent.tries.again(0, news=True)
+    return sent.tries.again(0, has_new_hint=True)
 
 
 def _stale_epoch(
     routes: Routes, partition: Partition, node: int, refusal: common_pb2.Refusal, sent: SentVersions, now: float
 ) -> Next:
+    """Handle a node that says it leads, but refuses the request's epoch. Retry there unless a later epoch is known."""
     if routes.learn(partition.id, node, refusal.epoch):
-        return sent.tries.again(node, news=refusal.epoch > sent.epoch)
+        return sent.tries.again(node, has_new_hint=refusal.epoch > sent.epoch)
     # Either this node lags, or the epoch came from a candidate that never won. Learn the epoch again.
-    routes.disbelieve(partition.id, node)
+    routes.forget_leader(partition.id, node)
     routes.forget_epoch(partition.id)
-    return sent.tries.again(routes.next_node(partition, node, now), news=True)
+    return sent.tries.again(routes.next_node(partition, node, now), has_new_hint=True)

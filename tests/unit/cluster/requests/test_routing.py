@@ -10,7 +10,7 @@ from tests.support.fakes.router import ONES, ZERO, partition
 from trizone.cluster.requests.routing import (
     HOPS_MAX,
     KEYLESS_MAX,
-    SUSPICION,
+    SUSPICION_S,
     UNANSWERED_SLACK,
     AwaitCatalog,
     Fail,
@@ -42,9 +42,9 @@ def test_the_maps_preferred_leader_is_asked_until_something_better_is_known() ->
     assert routes.leader_node(partition(1, ZERO, ONES), 0.0) == 1
     routes.learn(1, 3)
     assert routes.leader_node(PLACE, 0.0) == 3
-    routes.disbelieve(1, 1)
+    routes.forget_leader(1, 1)
     assert routes.leader_node(PLACE, 0.0) == 3
-    routes.disbelieve(1, 3)
+    routes.forget_leader(1, 3)
     assert routes.leader_node(PLACE, 0.0) == 2
 
 
@@ -59,15 +59,15 @@ def test_a_suspected_node_is_passed_over_for_a_while_and_until_it_answers() -> N
     assert routes.leader_node(PLACE, 10.0) == 3  # all are suspected: in order
     routes.heard(2)
     assert routes.leader_node(PLACE, 10.0) == 2
-    assert not routes.suspected(1, 10.0 + SUSPICION)
+    assert not routes.suspected(1, 10.0 + SUSPICION_S)
 
 
 def test_pauses_grow_from_20_to_100_ms_and_each_is_followed_by_a_few_tries_at_once() -> None:
     tries = RetryCounts()
-    pauses = [tries.again(1, news=True).pause for _ in range(6 * (HOPS_MAX + 1))]
+    pauses = [tries.again(1, has_new_hint=True).pause for _ in range(6 * (HOPS_MAX + 1))]
     assert [pause for pause in pauses if pause] == [0.02, 0.04, 0.08, 0.1, 0.1, 0.1]
     assert pauses[: HOPS_MAX + 1] == [0.0] * HOPS_MAX + [0.02]
-    assert RetryCounts().again(1, news=False) == Retry(1, 0.02)
+    assert RetryCounts().again(1, has_new_hint=False) == Retry(1, 0.02)
 
 
 @pytest.mark.parametrize(
@@ -140,7 +140,7 @@ def test_a_node_that_lost_its_replica_is_passed_over_although_the_map_prefers_it
     loads = {1: NodeLoad(range(900)), 2: NodeLoad(range(0)), 3: NodeLoad(range(901))}
     assert routes.any_node(PLACE, loads, now=0.0) == 3
     assert routes.leader_node(partition(7, ZERO, ONES, preferred=2), 0.0) == 2
-    assert routes.leader_node(PLACE, SUSPICION) == 2
+    assert routes.leader_node(PLACE, SUSPICION_S) == 2
 
 
 def test_after_a_break_the_next_replica_is_asked() -> None:
@@ -194,7 +194,7 @@ def test_hints_of_dropped_partitions_are_forgotten() -> None:
     routes = Routes()
     for number in range(1, 100):
         routes.learn(number, node=2, epoch=5)
-        routes.absent(number, node=3, now=0.0)
+        routes.note_missing_replica(number, node=3, now=0.0)
         routes.keep_only(lambda each: each == 1)
         assert routes._size() <= 6
     assert routes.epoch(1) == 5

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from trizone.cluster.requests.send_policy import HOLD_SECONDS, SendPolicy
+from trizone.cluster.requests.send_policy import HOLD_TIMEOUT_S, SendPolicy
 
 
 def limits(policy: SendPolicy) -> tuple[int, int, int]:
@@ -41,5 +41,5 @@ def test_the_limits_rise_at_once_and_fall_slowly():
 def test_the_hold_counts_from_the_last_writes_that_left():
     policy = SendPolicy()
     policy.writes_sent_at = 5.0
-    assert not policy.ends_hold(5.0 + 0.9 * HOLD_SECONDS)
-    assert policy.ends_hold(5.0 + 1.1 * HOLD_SECONDS)
+    assert not policy.is_hold_over(5.0 + 0.9 * HOLD_TIMEOUT_S)
+    assert policy.is_hold_over(5.0 + 1.1 * HOLD_TIMEOUT_S)
