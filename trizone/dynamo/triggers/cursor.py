@@ -1,8 +1,11 @@
-"""Which shards of a stream may be read, and from where. It works with any stream of DynamoDB's kind.
+"""Tracks which shards of a stream may be read, and from which position. It works with any stream of DynamoDB's kind.
+
+A reader, such as a trigger's consumer, passes each listing of shards to `ShardCursor.update`, reads the shards that are
+`ready`, and writes its progress into `positions`.
 
 An item's changes move from a shard to one of its children, so a shard is ready only once its parent is done. A shard is
-done if it is marked as finished, or if a descendant has a position. The second rule lets old marks go, so that the
-positions grow with the partitions and not with the age of the stream.
+done if its position is `FINISHED`, or if a descendant has a position. The second rule lets old `FINISHED` entries go,
+so that the positions grow with the partitions and not with the age of the stream.
 """
 
 from __future__ import annotations
@@ -28,7 +31,7 @@ class ShardInfo(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def latest(shards: Iterable[ShardInfo]) -> dict[str, str]:
-    """The positions that skip all records which these shards have."""
+    """Return the positions from which a reader skips all existing records of these shards, and gets only new ones."""
     shards = list(shards)
     cursor = ShardCursor({shard.id: shard.head for shard in shards})
     cursor.update(shards)
@@ -36,17 +39,24 @@ def latest(shards: Iterable[ShardInfo]) -> dict[str, str]:
 
 
 class ShardCursor:
-    """`positions` is the checkpoint: by shard, where to go on. Other positions than these two are the reader's own."""
+    """A reader's progress through the shards of one stream.
+
+    `positions` is the checkpoint: by shard id, where to go on reading. The cursor interprets only `OLDEST` and
+    `FINISHED`; any other position is opaque to it.
+    """
 
     def __init__(self, positions: Mapping[str, str] = {}) -> None:
         self.positions = dict(positions)
-        self._parents: dict[str, str] = {}
+        self._parents: dict[str, str] = {}  # the parent's id, or "", for each shard of the last listing
 
     def update(self, shards: Iterable[ShardInfo]) -> None:
-        """Take a new list of all shards, and drop the marks that say nothing any more."""
+        """Take a new listing of all shards, and drop the `FINISHED` entries that are no longer needed.
+
+        Those are the entries of shards that are no longer listed, and of shards whose only child has a position.
+        """
         self._parents = parents = {shard.id: shard.parent for shard in shards}
         children = Counter(parents.values())
-        # The mark of a split stays: its children expire in other partitions, possibly before it does.
+        # A shard that split keeps its entry: its children expire in other partitions, possibly before it does.
         implied = {parent for shard, parent in parents.items() if shard in self.positions and children[parent] == 1}
         self.positions = {
             shard: position
@@ -55,29 +65,32 @@ class ShardCursor:
         }
 
     def ready(self) -> dict[str, str]:
-        """The shards to read now, with their positions. They include those that expired unfinished."""
-        left = self.unfinished()
+        """Return the shards to read now, with their positions. They include those that expired unfinished."""
+        unfinished = self.unfinished()
         # A shard that has expired no longer names its children, so it may be an ancestor of any orphan.
-        has_expired = not left.keys() <= self._parents.keys()
+        has_expired = not unfinished.keys() <= self._parents.keys()
 
-        def waits(shard: str) -> bool:
+        def must_wait(shard: str) -> bool:
             parent = self._parents.get(shard, "")
             is_orphan = bool(parent) and parent not in self._parents and shard not in self.positions
-            return parent in left or (has_expired and is_orphan)
+            return parent in unfinished or (has_expired and is_orphan)
 
-        return {shard: position for shard, position in left.items() if not waits(shard)}
+        return {shard: position for shard, position in unfinished.items() if not must_wait(shard)}
 
     def unfinished(self) -> dict[str, str]:
-        """All shards that are not done, with their positions."""
-        passed: set[str] = set()
+        """Return all shards that are not done, with their positions. A shard that was never read is at `OLDEST`."""
+        ancestors: set[str] = set()
         for shard in self.positions:
-            while (shard := self._parents.get(shard, "")) and shard not in passed:
-                passed.add(shard)
+            while (shard := self._parents.get(shard, "")) and shard not in ancestors:
+                ancestors.add(shard)
         known = dict.fromkeys(self._parents, OLDEST) | self.positions
-        return {shard: position for shard, position in known.items() if position != FINISHED and shard not in passed}
+        return {shard: position for shard, position in known.items() if position != FINISHED and shard not in ancestors}
 
     @property
     def lacks_children(self) -> bool:
-        """Whether the list must grow unless the stream is disabled: it is empty, or a finished shard has no child."""
+        """Whether more shards must appear, unless the stream is disabled.
+
+        That is so if none is listed, or if a finished shard has no child.
+        """
         parents = set(self._parents.values())
         return not parents or any(at == FINISHED and shard not in parents for shard, at in self.positions.items())

@@ -1,4 +1,8 @@
-"""Takes records through calls of a function until each has succeeded or was given up, by Lambda's rules."""
+"""Decides how a trigger retries, splits and gives up batches of stream records, by the rules of AWS Lambda.
+
+It makes no calls and reads no clock. trizone/cluster/consumer/shard_worker.py calls the function, and reports each
+outcome to a `Delivery`.
+"""
 
 from __future__ import annotations
 
@@ -21,24 +25,34 @@ ERROR_LENGTH_MAX: Final = 1_000
 
 
 @dataclass(slots=True)
-class _Attempted:
+class _QueuedBatch:
+    """The records for one call.
+
+    `attempts` counts the failed calls that count against the mapping's retry limit. `pauses` sets the backoff, and also
+    counts the tries in which the function could not be called at all.
+    """
+
     records: Sequence[Record]
     attempts: int = 0
     pauses: int = 0
 
 
 class Delivery:
-    """Until it `is_over`: store what `expire` gives up, call with `records`, pass the outcome to `after`, store what
-    that gives up, and wait for `pause_s`. Without any records it makes one call, the last one of a tumbling window.
+    """Takes a sequence of one shard's records through function calls, until each has succeeded or was given up.
+
+    The caller repeats these steps until `is_over`: store the failure that `expire` returns, or else call the function
+    with `records`, pass the outcome to `after` and store the failure that this returns; then wait for `pause_s`. A
+    delivery without any records makes one call, the last one of a tumbling window.
     """
 
     def __init__(self, mapping: EventSourceMapping, shard: str, records: Sequence[Record]) -> None:
         self._mapping, self._shard = mapping, shard
-        self._parts = deque(map(_Attempted, list(batches(records, mapping.batch_size)) or [[]]))
-        self._request_id = ""
+        self._parts = deque(map(_QueuedBatch, list(batches(records, mapping.batch_size)) or [[]]))
+        self._request_id = ""  # of the last call that failed, for the failure record
         self.error = ""
         """Why the last call did not succeed in full."""
         self.handled = 0
+        """How many records the function has processed successfully."""
 
     @property
     def is_over(self) -> bool:
@@ -47,7 +61,7 @@ class Delivery:
 
     @property
     def records(self) -> Sequence[Record]:
-        """The next batch. All records before it are over."""
+        """The batch for the next call. All records before it have succeeded or were given up."""
         return self._parts[0].records if self._parts else ()
 
     @property
@@ -56,7 +70,10 @@ class Delivery:
         return _BACKOFF.delay(self._parts[0].pauses - 1) if self._parts and self._parts[0].pauses else 0.0
 
     def expire(self, now_ms: int) -> Failure | None:
-        """Give up the next batch's records that are too old, if there are any."""
+        """Give up the next batch's records that exceed the mapping's maximum age.
+
+        Return their failure record, or None.
+        """
         if self._mapping.record_age_max_s == UNLIMITED:
             return None
         oldest_ms = now_ms - self._mapping.record_age_max_s * 1000
@@ -64,48 +81,54 @@ class Delivery:
         return self._give_up(count, AGE_EXCEEDED, now_ms) if count else None
 
     def after(self, outcome: Outcome, now_ms: int) -> Failure | None:
-        """Take the outcome of the call with `records`. Returns the records that are given up, if any."""
-        part, (succeeded, error) = self._parts[0], self._judge(outcome)
+        """Record the outcome of the call with `records`. Return a failure record if that exhausts the retries.
+
+        Records that succeeded are not sent again. With the mapping's `bisect`, a batch that fails as a whole is halved,
+        until a single record is left to retry.
+        """
+        batch, (succeeded, error) = self._parts[0], self._count_successes(outcome)
         self.error, self.handled = error[:ERROR_LENGTH_MAX], self.handled + succeeded
         if not error:
             self._parts.popleft()
             return None
-        part.records = part.records[succeeded:]
+        batch.records = batch.records[succeeded:]
         if not isinstance(outcome, NotCalled):
             self._request_id = outcome.request_id
-            if self._mapping.bisect and (succeeded or len(part.records) > 1):  # cutting a batch is no attempt
+            if self._mapping.bisect and (succeeded or len(batch.records) > 1):  # cutting a batch is no attempt
                 if not succeeded:
                     self._halve()
                 return None
-            part.attempts += 1
-            if UNLIMITED < self._mapping.retries_max < part.attempts:
-                return self._give_up(len(part.records), RETRIES_EXHAUSTED, now_ms)
-        part.pauses += 1
+            batch.attempts += 1
+            if UNLIMITED < self._mapping.retries_max < batch.attempts:
+                return self._give_up(len(batch.records), RETRIES_EXHAUSTED, now_ms)
+        batch.pauses += 1
         return None
 
     def succeeds_with(self, outcome: Outcome) -> bool:
-        """Whether this outcome would end the next batch without an error."""
-        return not self._judge(outcome)[1]
+        """Return whether this outcome would end the next batch without an error. It changes nothing."""
+        return not self._count_successes(outcome)[1]
 
-    def _judge(self, outcome: Outcome) -> tuple[int, str]:
-        """How many records succeeded before the first that did not, and why that one failed."""
+    def _count_successes(self, outcome: Outcome) -> tuple[int, str]:
+        """Return how many records succeeded before the first that did not, and why that one failed; "" if none did."""
         if isinstance(outcome, Raised | NotCalled):
             return 0, outcome.error or "The function failed"
         assert isinstance(outcome, Returned)
         records = self.records
-        reports = self._mapping.reports_item_failures and records
-        if reports and (at := first_failure(outcome.payload, records)) is not None:
+        may_fail_partly = self._mapping.reports_item_failures and records
+        if may_fail_partly and (at := first_failure(outcome.payload, records)) is not None:
             return at, f"The function's response fails the batch from the record {records[at].sequence} on"
         return len(records), ""
 
     def _halve(self) -> None:
+        """Replace the next batch by its two halves, each with no attempts yet."""
         records = self._parts.popleft().records
         middle = (len(records) + 1) // 2
-        self._parts.extendleft((_Attempted(records[middle:]), _Attempted(records[:middle])))
+        self._parts.extendleft((_QueuedBatch(records[middle:]), _QueuedBatch(records[:middle])))
 
     def _give_up(self, count: int, condition: str, now_ms: int) -> Failure:
-        part = self._parts[0]
-        dropped, part.records = part.records[:count], part.records[count:]
-        if not part.records:
+        """Drop the next batch's first `count` records, and return their failure record. `condition` is the reason."""
+        batch = self._parts[0]
+        dropped, batch.records = batch.records[:count], batch.records[count:]
+        if not batch.records:
             self._parts.popleft()
-        return Failure.of(condition, self._shard, dropped, now_ms, part.attempts, self.error, self._request_id)
+        return Failure.of(condition, self._shard, dropped, now_ms, batch.attempts, self.error, self._request_id)
