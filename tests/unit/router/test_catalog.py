@@ -328,7 +328,7 @@ async def test_refresh_asks_the_member_that_leads(world: World) -> None:
 async def test_a_change_goes_to_the_member_that_leads_and_waits_for_one(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(admin_client, "ELECTION_PAUSE", 0.001)
+    monkeypatch.setattr(admin_client, "ELECTION_POLL_INTERVAL_S", 0.001)
     follower = await world.admin(elsewhere())
     candidate = await world.admin(update(5, "one"), "b:1")
     follower.answer = admin_pb2.TableReply(not_leader=True, leader="b:1")

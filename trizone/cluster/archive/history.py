@@ -1,6 +1,10 @@
-"""Reads a table's items at a past time, or its net changes in a period, in key order.
+"""Reads from the archive a table's items at a past time, or its net changes in a period, in key order.
 
-It folds the changes of one range of keys at a time, so memory holds that range and the runs' indexes.
+Restores, exports and the verification of backups use it. The archive stores a table as *runs*, immutable objects of
+sorted rows with an index of their blocks. Some runs form a snapshot, and the others hold changes. To *fold* an item's
+changes is to reduce them to one row, which then overrides the item's row in the snapshot.
+
+It folds the changes of one range of keys at a time, so memory holds only that range and the runs' indexes.
 """
 
 from __future__ import annotations
@@ -21,10 +25,14 @@ from trizone.dynamo import codec
 from trizone.dynamo.keys import next_key
 
 RANGE_BYTES = 16 << 20
+"""About how many bytes of changes, before compression, are folded at a time."""
 PAGE_BYTES: Final = 256 << 10
 PAGE_ROWS = 500
+"""A page ends at this many records or at `PAGE_BYTES`, whichever comes first."""
+_BEFORE, _AFTER = 2, 3
+"""The places of the stored item before and after a change in a `ChangeRow`, which is (key, time, before, after)."""
 
-_Folded: TypeAlias = dict[bytes, ChangeRow]
+_ChangesByKey: TypeAlias = dict[bytes, ChangeRow]
 
 
 class PastItem(NamedTuple):
@@ -49,9 +57,10 @@ _Record = TypeVar("_Record", PastItem, NetChange)
 
 
 async def items_of(folder: TableFolder, source: ArchivedPeriod, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:
-    """Pages of the table at the end of the period. Raises as `items_at` does.
+    """Yield pages of the items in `keys` as of the end of the period of `source`. Raises as `items_at` does.
 
-    After damage it goes on with a new manifest, which names merged runs, and with an earlier snapshot if that helps.
+    After a damaged object, it resumes behind the last page with a new manifest, which names merged runs, and with an
+    earlier snapshot if that helps. It gives up when the same object fails twice.
     """
     damaged: set[str] = set()
     while True:
@@ -69,44 +78,54 @@ async def items_of(folder: TableFolder, source: ArchivedPeriod, keys: KeyRange) 
 
 
 async def items_at(folder: TableFolder, contents: Contents, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:
-    """Pages of the table at the time of `contents`. Raises ObjectStoreError and CorruptItem."""
+    """Yield pages of the items in `keys` as of `contents.time`. Raises ObjectStoreError and CorruptItem."""
     runs, fold = contents.snapshot, partial(state_at, contents.time)
     cipher = await folder.cipher(contents.keys)
-    async for part, changes in _folded(folder, cipher, contents.changes, contents.period, keys, fold):
-        changed, done = sorted(changes), 0
+    async for part, changes in _folded_changes(folder, cipher, contents.changes, contents.period, keys, fold):
+        changed_keys, merged_count = sorted(changes), 0
         async for rows in _snapshot_rows(folder, cipher, runs, part):
-            end = bisect_right(changed, rows[-1][0])
-            merged = dict(rows) | {key: changes[key][3] for key in changed[done:end]}
-            done = end
+            end = bisect_right(changed_keys, rows[-1][0])
+            merged = dict(rows) | {key: changes[key][_AFTER] for key in changed_keys[merged_count:end]}
+            merged_count = end
             for page in _pages(_items(sorted(merged.items()))):
                 yield page
-        for page in _pages(_items((key, changes[key][3]) for key in changed[done:])):
+        # These changed keys lie behind the snapshot's last row in this range.
+        for page in _pages(_items((key, changes[key][_AFTER]) for key in changed_keys[merged_count:])):
             yield page
 
 
 def state_at(time: int, known: ChangeRow | None, change: ChangeRow) -> ChangeRow:
-    """Fold an item's changes into one that ends with its state at `time`. The first later change is undone."""
+    """Fold the item's next `change` into `known`, the result so far, to get a row that ends with its state at `time`.
+
+    The last change up to `time` decides. If there is none, the first later change is undone, because the snapshot may
+    have been read after it.
+    """
     key, changed_at, before, after = change
     return (key, changed_at, b"", after) if changed_at <= time else known or (key, changed_at, b"", before)
 
 
 async def changes_in(folder: TableFolder, period: Period, keys: KeyRange) -> AsyncIterator[list[NetChange]]:
-    """Pages of the items that differ between the two ends of the period. Raises as `items_at` does."""
+    """Yield pages of the items in `keys` that differ between the two ends of the period.
+
+    Raises NotArchivedError if the archive does not cover the period, and otherwise as `items_at` does.
+    """
     manifest = await folder.manifest()
     if not manifest.covers(period):
         raise NotArchivedError
     period = Period(period.first + 1, period.last)
     runs, cipher = await folder.change_runs(manifest, period), await folder.cipher(manifest.keys)
-    async for _, changes in _folded(folder, cipher, runs, period, keys, _joined):
+    async for _, changes in _folded_changes(folder, cipher, runs, period, keys, _first_before_last_after):
         for page in _pages(_net_changes(changes)):
             yield page
 
 
-def _joined(known: ChangeRow | None, change: ChangeRow) -> ChangeRow:
-    return change if known is None else (change[0], change[1], known[2], change[3])
+def _first_before_last_after(known: ChangeRow | None, change: ChangeRow) -> ChangeRow:
+    """Fold two changes of an item into one, from the state before the first to the state after the second."""
+    return change if known is None else (change[0], change[1], known[_BEFORE], change[_AFTER])
 
 
-def _net_changes(changes: _Folded) -> Iterator[NetChange]:
+def _net_changes(changes: _ChangesByKey) -> Iterator[NetChange]:
+    """Yield the folded changes in key order, verified and decoded, skipping items that ended as they began."""
     for key in sorted(changes):
         _, time, before, after = changes[key]
         (old_size, old), (new_size, new) = codec.opened(key, before) if before else (0, b""), codec.opened(key, after)
@@ -115,6 +134,7 @@ def _net_changes(changes: _Folded) -> Iterator[NetChange]:
 
 
 def _items(rows: Iterable[ItemRow]) -> Iterator[PastItem]:
+    """Verify and decode stored rows. A row without a body stands for an absent item, and is skipped."""
     return (PastItem(key, *codec.opened(key, stored)) for key, stored in rows if len(stored) > codec.HEADER_SIZE)
 
 
@@ -133,6 +153,7 @@ def _pages(records: Iterable[_Record]) -> Iterator[list[_Record]]:
 async def _snapshot_rows(
     folder: TableFolder, cipher: TableCipher | None, runs: Sequence[Run], keys: KeyRange
 ) -> AsyncIterator[list[ItemRow]]:
+    """Yield the snapshot's rows within `keys`, in order and in lists that are never empty."""
     first, last = (bisect_left(runs, key, key=partial(last_key_of, cipher=cipher)) for key in (keys.low, keys.high))
     for run in runs[first : last + 1]:
         async for rows in folder.rows(run, _overlapping(await folder.index(run, cipher), keys), ITEMS, cipher):
@@ -140,18 +161,18 @@ async def _snapshot_rows(
                 yield inside
 
 
-async def _folded(
+async def _folded_changes(
     folder: TableFolder,
     cipher: TableCipher | None,
     runs: Sequence[Run],
     period: Period,
     keys: KeyRange,
     fold: Callable[[ChangeRow | None, ChangeRow], ChangeRow],
-) -> AsyncIterator[tuple[KeyRange, _Folded]]:
-    """Consecutive ranges that make up `keys`, each with one row for every item that changed in the period."""
+) -> AsyncIterator[tuple[KeyRange, _ChangesByKey]]:
+    """Yield consecutive ranges that make up `keys`, each with one folded row per item that changed in the period."""
     indexed = [(run, await folder.index(run, cipher)) for run in runs]
     for part in _ranges([block for _, index in indexed for block in _overlapping(index, keys)], keys):
-        folded: _Folded = {}
+        folded: _ChangesByKey = {}
         for run, index in indexed:
             async for rows in folder.rows(run, _overlapping(index, part), CHANGES, cipher):
                 for row in rows:
@@ -172,5 +193,6 @@ def _ranges(blocks: list[Block], keys: KeyRange) -> Iterator[KeyRange]:
 
 
 def _overlapping(index: list[Block], keys: KeyRange) -> list[Block]:
+    """Return the blocks of a run's index that may hold keys of the range."""
     first = bisect_left(index, keys.low, key=attrgetter("last_key"))
     return index[first : bisect_left(index, keys.high, key=attrgetter("first_key"))]

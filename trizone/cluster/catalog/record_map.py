@@ -1,7 +1,12 @@
-"""Versions of a mapping from ids to records, whose queries cost what has changed and not what there is. Pure.
+"""An immutable map from ids to catalog records, with cached queries that are updated incrementally. Pure.
 
-A query scans once. `changed` then carries its result to each later version, so a query's function must be defined at
-module level and depend on the record alone. Any other mapping may be passed too, and is scanned every time.
+`Topology` keeps its tables, partitions and nodes in such maps, so that code which runs for each catalog change need not
+scan them all. The queries are `where`, a filter, and `totals`, a sum by key. `differing` and `maybe_newer` find what
+has changed.
+
+A query scans once, and its result is cached under its function. `changed` then carries the result to each later
+version, so a query's function must be defined at module level and depend on the record alone. Any other mapping may be
+passed too, and is scanned every time.
 """
 
 from __future__ import annotations
@@ -14,10 +19,14 @@ Record = TypeVar("Record")
 Key = TypeVar("Key", bound=Hashable)
 
 EDITS_KEPT = 64
+"""How many edits a map remembers. A comparison with an older version scans all records."""
 
 
 class _Edit(NamedTuple):
-    """The ids that changed in the map with this `token`, whose records had at most this `version`."""
+    """One step from a map to the next: the `ids` that were added, replaced or removed.
+
+    `token` identifies the map before the step, in which no record had a catalog version above `version`.
+    """
 
     token: object
     version: int
@@ -25,13 +34,13 @@ class _Edit(NamedTuple):
 
 
 class RecordMap(dict[int, Record]):
-    """One version. Never change its entries."""
+    """One version of the map, with its recent edits and its cached query results. Never change its entries."""
 
     __slots__ = ("edits", "selections", "token", "totals")
 
     def __init__(self, records: Mapping[int, Record]) -> None:
         super().__init__(records)
-        self.token = object()
+        self.token = object()  # lets later versions refer to this one without keeping it alive
         self.edits: tuple[_Edit, ...] = ()  # newest first
         self.selections: dict[Callable[[Record], object], dict[int, Record]] = {}
         self.totals: dict[Callable[[Record], Iterable[tuple[Any, int]]], Counter[Any]] = {}
@@ -40,7 +49,10 @@ class RecordMap(dict[int, Record]):
 def changed(
     records: Mapping[int, Record], new: Mapping[int, Record], removed: Collection[int], version: int = 0
 ) -> Mapping[int, Record]:
-    """The next version, or `records` itself if nothing changes. No record had more than `version` before."""
+    """Return a copy of `records` with `new` stored and `removed` deleted, or `records` itself if both are empty.
+
+    `version` is the catalog version before this change, so that no record has a higher one. `maybe_newer` relies on it.
+    """
     if not new and not removed:
         return records
     after = RecordMap(records)
@@ -50,11 +62,12 @@ def changed(
     if isinstance(records, RecordMap):
         ids = tuple(dict.fromkeys((*new, *removed)))
         after.edits = (_Edit(records.token, version, ids), *records.edits[: EDITS_KEPT - 1])
-        _carry(records, after, ids)
+        _update_cached_queries(records, after, ids)
     return after
 
 
-def _carry(before: RecordMap[Record], after: RecordMap[Record], ids: tuple[int, ...]) -> None:
+def _update_cached_queries(before: RecordMap[Record], after: RecordMap[Record], ids: tuple[int, ...]) -> None:
+    """Copy the cached query results of `before` to `after`, evaluating only the records with these ids again."""
     for test, known in before.selections.copy().items():  # another thread may add a query
         selected = after.selections[test] = known.copy()
         for id_ in ids:
@@ -69,20 +82,23 @@ def _carry(before: RecordMap[Record], after: RecordMap[Record], ids: tuple[int, 
 
 
 def where(records: Mapping[int, Record], test: Callable[[Record], object]) -> Collection[Record]:
-    """The records that pass the test, in no particular order."""
-    known = records.selections if isinstance(records, RecordMap) else {}
-    if test not in known:
-        known[test] = {id_: record for id_, record in records.items() if test(record)}
-    return known[test].values()
+    """Return the records that pass the test, in no particular order."""
+    cache = records.selections if isinstance(records, RecordMap) else {}
+    if test not in cache:
+        cache[test] = {id_: record for id_, record in records.items() if test(record)}
+    return cache[test].values()
 
 
 def totals(records: Mapping[int, Record], amounts: Callable[[Record], Iterable[tuple[Key, int]]]) -> Counter[Key]:
-    """The sums, by key, of each record's `amounts`. The caller may change the result."""
-    known = records.totals if isinstance(records, RecordMap) else {}
-    if amounts not in known:
+    """Return the sums, by key, of the (key, amount) pairs that `amounts` gives for each record.
+
+    The caller may change the result. A key whose records have all gone may remain, with a sum of 0.
+    """
+    cache = records.totals if isinstance(records, RecordMap) else {}
+    if amounts not in cache:
         _add(total := Counter[Key](), records.values(), amounts, 1)
-        known[amounts] = total
-    return known[amounts].copy()
+        cache[amounts] = total
+    return cache[amounts].copy()
 
 
 def _add(
@@ -94,7 +110,7 @@ def _add(
 
 
 def differing(before: Mapping[int, Record], after: Mapping[int, Record]) -> list[int]:
-    """The ids of the records that were added, replaced or removed, in order."""
+    """Return the sorted ids of the records that were added, replaced or removed. Records are compared by identity."""
     if before is after:
         return []
     token = before.token if isinstance(before, RecordMap) else None
@@ -103,16 +119,16 @@ def differing(before: Mapping[int, Record], after: Mapping[int, Record]) -> list
 
 
 def maybe_newer(records: Mapping[int, Record], version: int) -> Iterable[Record]:
-    """Records among which are all that have changed after `version`."""
+    """Return a superset of the records that have changed after the catalog version `version`."""
     ids = _edited_since(records, lambda edit: edit.version <= version)
     return [records[id_] for id_ in sorted(ids) if id_ in records] if ids else records.values()
 
 
-def _edited_since(records: Mapping[int, Record], is_first: Callable[[_Edit], bool]) -> set[int] | None:
-    """None if that edit is forgotten."""
+def _edited_since(records: Mapping[int, Record], is_oldest_wanted: Callable[[_Edit], bool]) -> set[int] | None:
+    """Return the ids of all edits back to the newest that passes `is_oldest_wanted`, or None if that is forgotten."""
     ids: set[int] = set()
     for edit in records.edits if isinstance(records, RecordMap) else ():
         ids.update(edit.ids)
-        if is_first(edit):
+        if is_oldest_wanted(edit):
             return ids
     return None

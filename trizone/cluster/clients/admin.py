@@ -1,4 +1,4 @@
-"""The client of auto-admin for routers, storage nodes, replicators and the command line.
+"""Sends calls and opens streams to auto-admin's leader, for routers, storage nodes, replicators and the command line.
 
 Only the leading member serves calls and streams. The others reply `not_leader` and name the leader if they know it.
 """
@@ -18,14 +18,14 @@ from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.wire import admin_pb2, admission_pb2, common_pb2
 from trizone.dynamo.errors import ApiError
 
-ELECTION_PAUSE = 0.2
+ELECTION_POLL_INTERVAL_S = 0.2
 """Seconds between two rounds of the members while none of them leads."""
 RESUME_SECONDS = 30.0
 """A node's session that begins this soon after the last update needs only the changes. Leaders send one every 10 s."""
-WARN_SECONDS = 10.0
-"""A process that finds no leader for this long says so. An election or a restart takes less."""
+WARN_AFTER_S = 10.0
+"""A process that finds no leader for this long logs a warning. An election or a restart takes less."""
 
-_STATUS = {"InternalServerError": 500, "ServiceUnavailable": 503}
+_HTTP_STATUS_BY_ERROR = {"InternalServerError": 500, "ServiceUnavailable": 503}
 
 Reply = TypeVar(
     "Reply",
@@ -57,8 +57,8 @@ class AdminClient:
     def __init__(self, transport: Transport, addresses: Iterable[str]) -> None:
         self._transport = transport
         self._addresses = list(addresses)
-        self._leader = ""
-        self._warn_at: float | None = None
+        self._leader = ""  # the address of the presumed leader; empty if unknown
+        self._warn_at: float | None = None  # None while `follow` finds a leader; infinite once it has warned
 
     async def call(
         self,
@@ -70,16 +70,19 @@ class AdminClient:
         await_election: bool = True,
         repeat_in_doubt: bool = True,
     ) -> Reply:
-        """The leader's reply. Each member has `seconds` to answer, and an election is awaited for as long.
+        """Send `request` to the members in turn, and return the leader's reply, parsed as the message type `kind`.
 
-        Raises NoLeaderError; after the first round if no member answers or `await_election` is false. Raises
-        InDoubtError only if `repeat_in_doubt` is false.
+        Each member has `seconds` to answer, and an election is awaited for as long. Raises NoLeaderError after that, or
+        after the first round if no member answers or `await_election` is false.
+
+        If a leader lost its leadership after proposing the change, the request is sent again. With `repeat_in_doubt`
+        false, InDoubtError is raised instead.
         """
         message, loop = request.SerializeToString(), asyncio.get_running_loop()
         deadline = loop.time() + seconds
         while True:
-            answered = False
-            for address in self._round():
+            has_answer = False
+            for address in self._members_to_try():
                 reply = await self._call_member(address, method, message, kind, seconds)
                 if reply is None:
                     continue
@@ -87,10 +90,10 @@ class AdminClient:
                     return reply
                 if not repeat_in_doubt and getattr(reply, "in_doubt", False):
                     raise InDoubtError
-                answered = True
-            if not (answered and await_election) or loop.time() >= deadline:
+                has_answer = True
+            if not (has_answer and await_election) or loop.time() >= deadline:
                 raise NoLeaderError
-            await asyncio.sleep(ELECTION_PAUSE)
+            await asyncio.sleep(ELECTION_POLL_INTERVAL_S)
 
     async def follow(self, method: str, session: Callable[[Stream, Updates], Awaitable[None]]) -> bool:
         """Run `session` on a stream to each member in turn until one leads, and return when that stream ends.
@@ -98,10 +101,11 @@ class AdminClient:
         `session` gets the stream, for sending, and the leader's updates. Returns False if no member sent an update.
         Raises TooOldError if the leader refuses this process.
         """
-        served = False
+        was_served = False
 
         async def updates(address: str, stream: Stream) -> Updates:
-            nonlocal served
+            """Yield the stream's catalog updates, until it ends or the member says that it does not lead."""
+            nonlocal was_served
             while (message := await stream.receive()) is not None:
                 try:
                     update = common_pb2.CatalogUpdate.FromString(message)
@@ -112,10 +116,10 @@ class AdminClient:
                     check_level(update.required_level)
                     self._demote(address, update.leader)
                     return
-                served, self._leader = True, address
+                was_served, self._leader = True, address
                 yield update
 
-        for address in self._round():
+        for address in self._members_to_try():
             try:
                 stream = await self._transport.open_stream(address, method)
                 try:
@@ -125,19 +129,19 @@ class AdminClient:
             except TransportError as error:
                 _log.debug("%s to auto-admin %s broke: %s", method, address, error)
             self._demote(address)
-            if served:
+            if was_served:
                 break
-        if served:
+        if was_served:
             self._warn_at = None
         elif self._addresses:
             self._warn_if_due()
-        return served
+        return was_served
 
     def _warn_if_due(self) -> None:
-        """Once for each time without a leader."""
+        """Log a warning once no leader has been found for `WARN_AFTER_S`, but only once per outage."""
         now = asyncio.get_running_loop().time()
         if self._warn_at is None:
-            self._warn_at = now + WARN_SECONDS
+            self._warn_at = now + WARN_AFTER_S
         elif now >= self._warn_at:
             self._warn_at = float("inf")
             _log.warning(
@@ -148,6 +152,7 @@ class AdminClient:
     async def _call_member(
         self, address: str, method: str, message: bytes, kind: type[Reply], seconds: float
     ) -> Reply | None:
+        """Call one member and update the presumed leader. Return None if it gives no readable reply."""
         try:
             reply = kind.FromString(await self._transport.call(address, method, message, seconds))
         except (TransportError, OSError, DecodeError) as error:
@@ -163,11 +168,14 @@ class AdminClient:
             self._leader = address
         return reply
 
-    def _round(self) -> Iterator[str]:
-        """Each member once. The presumed leader comes next, even if a reply names it during the round."""
-        asked = {""}
-        while address := next((each for each in (self._leader, *self._addresses) if each not in asked), ""):
-            asked.add(address)
+    def _members_to_try(self) -> Iterator[str]:
+        """Yield each member's address once.
+
+        The presumed leader comes next, even if a reply names it during the round.
+        """
+        tried = {""}  # "" stands for an unknown leader, and is never tried
+        while address := next((each for each in (self._leader, *self._addresses) if each not in tried), ""):
+            tried.add(address)
             yield address
 
     def _demote(self, address: str, leader: str = "") -> None:
@@ -186,4 +194,4 @@ def raise_for_error(
     if reply.error_type == Conflict.TYPE:
         raise Conflict(reply.error_message)
     if reply.error_type:
-        raise ApiError(reply.error_type, reply.error_message, status=_STATUS.get(reply.error_type, 400))
+        raise ApiError(reply.error_type, reply.error_message, status=_HTTP_STATUS_BY_ERROR.get(reply.error_type, 400))

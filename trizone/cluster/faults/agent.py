@@ -1,4 +1,9 @@
-"""Follows the fault controller in each router, storage node and replicator. Without the controller, no fault holds."""
+"""Receives the injected faults from auto-admin's fault controller, and puts them into effect in this process.
+
+Each router, storage node and replicator has one agent. It enforces network faults itself, through `GatedTransport`, and
+passes every new state to a listener for the other kinds. When the connection to the controller
+(autoadmin/fault_controller.py) ends, all faults end in this process.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +23,16 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.security.access import REPLICATOR, ROUTER
 from trizone.cluster.settings import ReplicatorSettings, RouterSettings, StorageNodeSettings
 
-RECONNECT_SECONDS: Final = 0.25
-START_SECONDS: Final = 2.0
+RECONNECT_INTERVAL_S: Final = 0.25
+START_TIMEOUT_S: Final = 2.0
 
 
 class FaultAgent:
-    """The process uses `transport` for everything else; the agent's own connection bypasses the faults."""
+    """One process's connection to the fault controller.
+
+    The process must use the attribute `transport` for all its other traffic, so that network faults apply to it. The
+    agent's own connection bypasses them, or else a fault could block the message that ends it.
+    """
 
     def __init__(
         self, settings: RouterSettings | StorageNodeSettings | ReplicatorSettings, transport: Transport
@@ -31,35 +40,43 @@ class FaultAgent:
         location = NodeLocation()
         if isinstance(settings, StorageNodeSettings):
             location = NodeLocation(settings.name, settings.zone)
+        # Whether the settings permit faults. If not, `start` does nothing and `transport` is not wrapped.
         self.allowed = settings.faults == "on" and bool(settings.auto_admins)
         self._name = location.name or (ROUTER if isinstance(settings, RouterSettings) else REPLICATOR)
         self._cluster_id = settings.cluster_id
+        # All processes use the auto-admin member with the lowest address, whether it leads or not.
         self._controller = min(settings.auto_admins, default="")
         self._direct = transport
         self._gated = GatedTransport(transport, location)
         self.transport: Transport = self._gated if self.allowed else transport
         self._state = FaultState()
         self._listener: Callable[[FaultState], Awaitable[None]] | None = None
-        self._tried = asyncio.Event()
+        self._first_attempt_done = asyncio.Event()
         self._tasks = Tasks()
 
     async def start(self, listener: Callable[[FaultState], Awaitable[None]] | None = None) -> None:
-        """Follow the controller; returns after the first attempt. `listener` puts each state into effect."""
+        """Follow the controller in the background. `listener` puts each new state into effect.
+
+        Returns once the first state is applied or the first attempt has failed, but within `START_TIMEOUT_S`.
+        """
         if self.allowed:
             self._listener = listener
-            self._tasks.repeating("fault_agent", self._follow, lambda: RECONNECT_SECONDS)
+            self._tasks.repeating("fault_agent", self._follow, lambda: RECONNECT_INTERVAL_S)
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._tried.wait(), START_SECONDS)
+                await asyncio.wait_for(self._first_attempt_done.wait(), START_TIMEOUT_S)
 
     async def stop(self) -> None:
-        """Stop following."""
+        """Stop following the controller, and end the background work of the network faults."""
         await self._tasks.stop()
         await self._gated.stop()
 
     async def command(
         self, action: AddFault | ListFaults | ClearFaults | CountHit, seconds: float
     ) -> list[FaultStatus]:
-        """The controller's answer. Raises FaultError."""
+        """Send a command to the controller with a timeout of `seconds`, and return the faults that it reports.
+
+        Raises FaultError if the controller refuses the command or cannot be reached.
+        """
         message = msgspec.json.encode(messages.FaultCommand(self._cluster_id, action))
         try:
             answer = await self._direct.call(self._controller, messages.COMMAND, message, seconds)
@@ -84,6 +101,7 @@ class FaultAgent:
         await self._apply(FaultState())
 
     async def _watch(self) -> None:
+        """Connect, and then apply and acknowledge each state that the controller sends, until the stream ends."""
         with closing(await self._direct.open_stream(self._controller, messages.WATCH)) as stream:
             await stream.send(msgspec.json.encode(messages.AgentHello(self._cluster_id, self._name)))
             while (message := await stream.receive()) is not None:
@@ -96,4 +114,4 @@ class FaultAgent:
             self._gated.apply(state)
             if self._listener is not None:
                 await self._listener(state)
-        self._tried.set()
+        self._first_attempt_done.set()

@@ -1,4 +1,7 @@
-"""A transport that enforces network faults: cut-off zones, frozen nodes, and those of `region_links`.
+"""Wraps a transport to enforce injected network faults: cut-off zones, frozen nodes, and faults between regions.
+
+The process's `FaultAgent` creates the wrapper and gives it each new `FaultState`. Traffic between regions is left to
+region_links.py.
 
 The caller's end enforces both directions, because only it knows both parties. As with TCP over a dead link, a stream
 stays open and holds its messages until the link is back or its owner gives up.
@@ -15,12 +18,17 @@ from trizone.cluster.faults.messages import FaultState, NodeLocation
 from trizone.cluster.faults.region_links import RegionLinks, is_between_regions
 from trizone.cluster.net.transport import CutOffError, Handlers, Server, Stream, Transport
 
-CONNECT_SECONDS: Final = 2.0
-_ELSEWHERE: Final = NodeLocation()
+CONNECT_TIMEOUT_S: Final = 2.0
+_NOT_A_STORAGE_NODE: Final = NodeLocation()
+"""The location, without name or zone, of an address that the fault state does not list."""
 
 
 def is_blocked(state: FaultState, source: NodeLocation, target: NodeLocation) -> bool:
-    """Whether a fault stops the messages from `source` to `target`."""
+    """Return whether a fault stops the messages from `source` to `target`.
+
+    A frozen node neither sends nor receives. A cut-off zone loses its traffic with other zones: only the incoming or
+    the outgoing one if the fault's direction is "in" or "out", and otherwise both.
+    """
     if any(fault.node in (source.name, target.name) for fault in state.of_kind("freeze")):
         return True
     return source.zone != target.zone and any(
@@ -31,7 +39,7 @@ def is_blocked(state: FaultState, source: NodeLocation, target: NodeLocation) ->
 
 
 class _GatedLink:
-    """The two directions between this process and one address."""
+    """Whether each direction of one call or stream to `address` is blocked. `changed` wakes those who wait for it."""
 
     def __init__(self, address: str) -> None:
         self.address = address
@@ -45,6 +53,8 @@ class _GatedLink:
 
 
 class _GatedStream:
+    """A stream that holds back the messages of a blocked direction until the fault ends or the stream is closed."""
+
     def __init__(self, stream: Stream, link: _GatedLink) -> None:
         self._stream = stream
         self._link = link
@@ -77,7 +87,7 @@ class GatedTransport:
         self._transport = transport
         self._location = location
         self._state = FaultState()
-        self._links: WeakSet[_GatedLink] = WeakSet()
+        self._links: WeakSet[_GatedLink] = WeakSet()  # weak, so that a link goes with its call or stream
         self._regions = RegionLinks(transport)
 
     def apply(self, state: FaultState) -> None:
@@ -88,29 +98,32 @@ class GatedTransport:
             self._update(link)
 
     async def serve(self, address: str, handlers: Handlers) -> Server:
-        """As `Transport.serve`."""
+        """Serve `handlers` at `address`. On this end, only the faults between regions are enforced."""
         return await self._transport.serve(address, self._regions.guarded(handlers))
 
     async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
-        """As `Transport.call`."""
+        """Make a call, holding the request and the reply while they are blocked. Raises CutOffError after `timeout`."""
         if is_between_regions(method):
             return await self._regions.call(address, method, message, timeout)
         link = self._link(address)
-        await _unblocked(link, lambda: link.outgoing_blocked, timeout)
+        await _wait_until_unblocked(link, lambda: link.outgoing_blocked, timeout)
         answer = await self._transport.call(address, method, message, timeout)
-        await _unblocked(link, lambda: link.incoming_blocked, timeout)
+        await _wait_until_unblocked(link, lambda: link.incoming_blocked, timeout)
         return answer
 
     async def open_stream(self, address: str, method: str) -> Stream:
-        """As `Transport.open_stream`. The handshake needs both directions."""
+        """Open a stream once both directions are free, as a handshake needs.
+
+        Raises CutOffError if they stay blocked.
+        """
         if is_between_regions(method):
             return await self._regions.open_stream(address, method)
         link = self._link(address)
-        await _unblocked(link, lambda: link.outgoing_blocked or link.incoming_blocked, CONNECT_SECONDS)
+        await _wait_until_unblocked(link, lambda: link.outgoing_blocked or link.incoming_blocked, CONNECT_TIMEOUT_S)
         return _GatedStream(await self._transport.open_stream(address, method), link)
 
     async def close(self) -> None:
-        """As `Transport.close`."""
+        """End the background work of the faults, and close the wrapped transport."""
         await self.stop()
         await self._transport.close()
 
@@ -119,22 +132,24 @@ class GatedTransport:
         await self._regions.close()
 
     def _link(self, address: str) -> _GatedLink:
+        """Create the link for a new call or stream, and register it for later changes of the faults."""
         link = _GatedLink(address)
         self._links.add(link)
         self._update(link)
         return link
 
     def _update(self, link: _GatedLink) -> None:
-        peer = self._state.nodes.get(link.address, _ELSEWHERE)
+        peer = self._state.nodes.get(link.address, _NOT_A_STORAGE_NODE)
         link.outgoing_blocked = is_blocked(self._state, self._location, peer)
         link.incoming_blocked = is_blocked(self._state, peer, self._location)
         link.changed.set()
 
 
-async def _unblocked(link: _GatedLink, blocked: Callable[[], bool], seconds: float) -> None:
+async def _wait_until_unblocked(link: _GatedLink, blocked: Callable[[], bool], timeout_s: float) -> None:
+    """Wait while `blocked()` is true. Raises CutOffError after `timeout_s`."""
     if blocked():
         try:
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout(timeout_s):
                 await link.wait_while(blocked)
         except TimeoutError:
             raise CutOffError(f"a fault has cut the link to {link.address}") from None

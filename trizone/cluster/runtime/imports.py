@@ -1,7 +1,7 @@
-"""Keeps imports from slowing down the start of a cluster inside a test process.
+"""Defers and speeds up imports, so that a cluster inside a test process (`trizone.Cluster`) starts quickly.
 
-Such a cluster imports a feature when it is first used: through a `LazyMapping`, or inside the function that needs it.
-A service in its own process loads all of that before it serves.
+Such a cluster imports a feature when it is first used: through a `LazyMapping`, or inside the function that needs it. A
+service in its own process loads all of that before it serves.
 """
 
 from __future__ import annotations
@@ -16,7 +16,11 @@ _Value = TypeVar("_Value")
 
 
 class LazyMapping(Mapping[_Key, _Value]):
-    """Its keys are known at once. `load` gives a key's value, never None, when that is first needed."""
+    """A read-only mapping whose keys are known at once, and whose values are loaded on first use and then kept.
+
+    `load` returns a key's value, typically by importing a module. It must not return None, which means "not loaded
+    yet".
+    """
 
     def __init__(self, keys: Iterable[_Key], load: Callable[[_Key], _Value]) -> None:
         self._values: dict[_Key, _Value | None] = dict.fromkeys(keys)
@@ -28,7 +32,10 @@ class LazyMapping(Mapping[_Key, _Value]):
         return value
 
     def get(self, key: _Key, default: Any = None) -> Any:
-        """Unlike the inherited method, it does not hide a KeyError of `load`."""
+        """Return the key's value, or `default` for an unknown key.
+
+        Unlike `Mapping.get`, let a KeyError of `load` through.
+        """
         return self._values.get(key) or (self[key] if key in self._values else default)
 
     def __contains__(self, key: object) -> bool:
@@ -43,13 +50,18 @@ class LazyMapping(Mapping[_Key, _Value]):
 
 @contextmanager
 def without_garbage_collection() -> Iterator[None]:
-    """For a large import. Its objects all stay, and looking for garbage among them takes a quarter of its time."""
+    """Suspend the cyclic garbage collector during a large import.
+
+    The import's objects all stay alive, and looking for garbage among them takes a quarter of its time.
+    """
     if was_enabled := gc.isenabled():
         gc.disable()
     try:
         yield
     finally:
-        if not gc.get_freeze_count():  # moves them to the oldest generation unexamined, unless it would thaw others
+        # Freezing and unfreezing moves all objects to the oldest generation without examining them. It is skipped if
+        # other code has frozen objects, because `unfreeze` would release those too.
+        if not gc.get_freeze_count():
             gc.freeze()
             gc.unfreeze()
         if was_enabled:

@@ -38,7 +38,10 @@ class Tasks:
         self._cancelled = asyncio.Event()
 
     def essential(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        """Run `work`. If it raises, all tasks are cancelled and `wait` raises. After `cancel` no work begins."""
+        """Run `work` as a task.
+
+        If it raises, all tasks are cancelled and `wait` raises. After `cancel` no work begins.
+        """
         task = asyncio.create_task(work)
         self._running[task] = None
         task.add_done_callback(self._ended)
@@ -47,14 +50,17 @@ class Tasks:
         return task
 
     def restarting(self, name: str, work: Callable[[], Awaitable[None]]) -> asyncio.Task[None]:
-        """Call `work` until it returns without an error. `name` labels a metric, so it must not contain an id."""
+        """Start a task that calls `work` again after each error, until it returns normally.
+
+        `name` labels a metric, so it must not contain an id.
+        """
         RESTARTS[name] += 0  # Prometheus's rate() misses the first value of a series
-        return self.essential(_until_it_returns(name, work))
+        return self.essential(_restart_on_error(name, work))
 
     def repeating(
         self, name: str, work: Callable[[], Awaitable[None]], pause_s: Callable[[], float]
     ) -> asyncio.Task[None]:
-        """A restarting task that calls `work` forever, with a pause after each call."""
+        """Start a restarting task that calls `work` forever, and sleeps for `pause_s()` after each call."""
 
         async def repeat() -> None:
             while True:
@@ -89,15 +95,17 @@ class Tasks:
             raise self.error
 
     def _ended(self, task: asyncio.Task[None]) -> None:
+        """Forget a task that has ended. If it raised, log the error and cancel all others."""
         del self._running[task]
         if task.cancelled() or (error := task.exception()) is None:
             return
-        if not isinstance(error, TooOldError):  # the process says that in one sentence
+        if not isinstance(error, TooOldError):  # the process reports that error itself, in one sentence
             _log.error("an essential task failed, so the service stops: %r", error)  # `wait` has the traceback
         self.fail(error)
 
 
-async def _until_it_returns(name: str, work: Callable[[], Awaitable[None]]) -> None:
+async def _restart_on_error(name: str, work: Callable[[], Awaitable[None]]) -> None:
+    """Call `work` until it returns normally. Log and count each error, and back off before the next call."""
     loop, backoff = asyncio.get_running_loop(), Backoff(PAUSE_MIN_S, PAUSE_MAX_S)
     while True:
         began = loop.time()
@@ -118,7 +126,10 @@ async def _until_it_returns(name: str, work: Callable[[], Awaitable[None]]) -> N
 
 
 def start(work: Callable[[], Awaitable[T]]) -> asyncio.Task[T | Exception]:
-    """A task whose error is its result, for `unwrap`. The simulation counts a task that raises as a bug."""
+    """Run `work` as a task that returns its exception instead of raising it. Pass the task's result to `unwrap`.
+
+    This keeps expected errors apart from bugs: the simulation counts any task that raises as a bug.
+    """
 
     async def run() -> T | Exception:
         try:
@@ -145,7 +156,10 @@ async def stop(*tasks: asyncio.Future[Any]) -> None:
 
 @contextlib.asynccontextmanager
 async def read_ahead(source: AsyncIterator[T]) -> AsyncIterator[AsyncIterator[T]]:
-    """An iterator that produces the next value of `source` while the caller works on the current one."""
+    """Provide an iterator that fetches the next value of `source` while the caller works on the current one.
+
+    Leaving the context cancels the fetch in progress.
+    """
     iterator = _ReadAhead(source)
     try:
         yield iterator
@@ -154,6 +168,8 @@ async def read_ahead(source: AsyncIterator[T]) -> AsyncIterator[AsyncIterator[T]
 
 
 class _ReadAhead(Generic[T]):
+    """The iterator of `read_ahead`. `pending` is the task that fetches the next value."""
+
     def __init__(self, source: AsyncIterator[T]) -> None:
         self._source = source
         self.pending = start(self._source.__anext__)
@@ -168,12 +184,12 @@ class _ReadAhead(Generic[T]):
 
 
 class TurnLimit:
-    """Lets only `count` tasks go on in one turn of the event loop, so that a burst of them holds up nothing else."""
+    """Lets only `count` tasks proceed per event loop iteration, so that a burst of them holds up nothing else."""
 
     def __init__(self, count: int) -> None:
         self._free = asyncio.Semaphore(count)
 
     async def take(self) -> None:
-        """Return at once, or in a later turn."""
+        """Wait for one of the `count` slots. The slot frees itself in the loop's next iteration."""
         await self._free.acquire()
         asyncio.get_running_loop().call_soon(self._free.release)
