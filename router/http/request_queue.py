@@ -1,7 +1,12 @@
-"""Passes parsed requests to the gateway: when the event loop has read all ready connections, or when it is their turn.
+"""Decides when each parsed request is passed to the gateway, and sheds load when too many wait.
 
-Requests that are handled back to back, without socket reads in between, take about a tenth less of the router's CPU.
-While the router has little to do, small and simple requests go around the `FairQueue`, which saves them a twentieth.
+Connections call `RequestQueue.add`, and a request takes one of two ways:
+
+- It waits for its turn in the `FairQueue`. There the requests of one operation on one table form a *flow*, and each has
+  a *weight*, an estimate of its memory and work.
+- While the router is *calm*, that is, has little to do, a small and simple request bypasses that queue, which saves it
+  a twentieth of its CPU. It still waits until the event loop has read all ready connections: requests that are handled
+  back to back, without socket reads in between, take about a tenth less of the router's CPU.
 """
 
 from __future__ import annotations
@@ -21,30 +26,34 @@ from trizone.router.http.messages import NO_REPLY, Handle, HttpRequest, HttpResp
 from trizone.router.http.request_weight import Weight, flow_and_weight
 
 REQUESTS_MAX: Final = 32
-"""So many requests that go around the fair queue are handled at once, so that the nodes get work."""
+"""Once this many requests have bypassed the fair queue, they start without further delay, so that nodes get work."""
 SMALL_BYTES: Final = 4 << 10
+"""A request with a larger body never bypasses the fair queue."""
 CALM_CALLS, CALM_REQUESTS = 192, 128
-"""Below these numbers of calls in flight and of requests in one iteration, the router has little to do."""
+"""Below these numbers of calls in flight and of requests in one iteration, the router is calm."""
 REQUEST_BYTES: Final = 2 << 10
 """The memory of a waiting request besides its body and headers."""
 COMPRESSED_WEIGHT: Final = 1 << 20
-"""It holds this from its inflation until it starts with its real weight, so that only a few wait inflated."""
-NOTICEABLE_SECONDS: Final = 0.05
+"""A compressed request holds this weight from its decompression until it starts, so that few wait decompressed."""
+NOTICEABLE_WAIT_S: Final = 0.05
 """A shorter wait is not counted."""
-TURN_SECONDS: Final = 0.01
+TURN_MAX_S: Final = 0.01
 """No further request is started in an iteration of the event loop after this time, whatever their weights."""
-SWEEP_SECONDS: Final = 0.1
+SWEEP_INTERVAL_S: Final = 0.1
 
-_ANY_WEIGHT: Final = Weight()
+_DEFAULT_WEIGHT: Final = Weight()
 _Queued: TypeAlias = tuple[HttpRequest, Respond]
 _log = logging.getLogger(__name__)
 
 
 class RequestQueue:
-    """`calls()` is the number of calls to nodes in flight. A request waits for up to `wait_seconds`.
+    """The queue between a router's connections and `handle`, which is the gateway.
 
-    `handle` gets every request once; those that cannot be served have `is_refused` set. `refused` counts them by
-    reason. `weights` are by X-Amz-Target.
+    `calls()` returns the number of calls to nodes in flight. `weights` are by X-Amz-Target. A request waits for up to
+    `wait_seconds`.
+
+    `handle` gets every request once, unless it cannot be decompressed; those that cannot be served have `is_refused`
+    set. `refused` counts them by reason: the queue was full, the request waited too long, or its client was gone.
     """
 
     def __init__(
@@ -60,31 +69,34 @@ class RequestQueue:
     ) -> None:
         self.fair: FairQueue[_Queued] = FairQueue()
         self.refused = Counter(full=0, waited=0, gone=0)
-        self.waited_seconds = 0.0
+        self.waited_seconds = 0.0  # the sum of the noticeable waits of started requests
         self._handle = handle
         self._clock = clock
-        self._calls = calls
+        self._calls_in_flight = calls
         self._replies = replies
         self._weights = weights
-        self._wait_seconds = wait_seconds
+        self._wait_timeout_s = wait_seconds
         self._body_max = body_max
-        self._requests: list[_Queued] = []
-        self._handled = 0  # in this iteration
+        self._bypassing: list[_Queued] = []  # they start in the next iteration of the event loop
+        self._handled = 0  # how many bypassing requests were started in this iteration
         self._is_calm = True
-        self._turn_is_due = False
-        self._timer: asyncio.TimerHandle | None = None
+        self._is_turn_scheduled = False
+        self._sweep_timer: asyncio.TimerHandle | None = None
 
     def add(self, request: HttpRequest, respond: Respond) -> None:
-        """Handle the request in the next iteration, or when it is its turn."""
-        requests, headers = self._requests, request.headers
-        if not requests:
-            self._is_calm = self._handled < CALM_REQUESTS and self._calls() < CALM_CALLS and not self._replies.is_full
-        if request.is_refused:
+        """Schedule the request for the next iteration of the event loop, or for its turn in the fair queue."""
+        requests, headers = self._bypassing, request.headers
+        if not requests:  # decided once for each batch of bypassing requests
+            self._is_calm = (
+                self._handled < CALM_REQUESTS and self._calls_in_flight() < CALM_CALLS and not self._replies.is_full
+            )
+        if request.is_refused:  # its large body has waited too long for room in the connection
             self._refuse(request, respond, "waited")
-        elif b"content-encoding" in headers and request.sent is None:
+        elif b"content-encoding" in headers and request.sent is None:  # not decompressed yet, so its weight is unknown
             self._enqueue(request, respond, "compressed", COMPRESSED_WEIGHT)
+        # A small request bypasses the queue if it is no POST, or if it makes few calls and the router is calm.
         elif len(request.body) > SMALL_BYTES or not (
-            (self._is_calm and self._weights.get(headers.get(b"x-amz-target", b""), _ANY_WEIGHT).has_few_calls)
+            (self._is_calm and self._weights.get(headers.get(b"x-amz-target", b""), _DEFAULT_WEIGHT).has_few_calls)
             or request.method != b"POST"
         ):
             self._enqueue(request, respond, *self._weigh(request))
@@ -93,14 +105,14 @@ class RequestQueue:
                 asyncio.get_running_loop().call_soon(self._end_iteration)
             requests.append((request, respond))
             if len(requests) >= REQUESTS_MAX:
-                self._handle_all()
+                self._start_bypassing()
 
     def _end_iteration(self) -> None:
-        self._handle_all()
+        self._start_bypassing()
         self._handled = 0
 
-    def _handle_all(self) -> None:
-        requests, self._requests = self._requests, []
+    def _start_bypassing(self) -> None:
+        requests, self._bypassing = self._bypassing, []
         self._handled += len(requests)
         for request, respond in requests:
             self._start(request, respond)
@@ -113,6 +125,7 @@ class RequestQueue:
             respond(NO_REPLY)
 
     def _refuse(self, request: HttpRequest, respond: Respond, reason: str) -> None:
+        """Pass the request on as refused, so that the gateway answers with an overload error in its API's protocol."""
         self.refused[reason] += 1
         request.is_refused = True
         request.leave_intake()
@@ -121,8 +134,9 @@ class RequestQueue:
     # --- the fair queue ---
 
     def _weigh(self, request: HttpRequest) -> tuple[object, int]:
+        """Return the request's flow and weight."""
         target = request.headers.get(b"x-amz-target", b"")
-        return flow_and_weight(target, self._weights.get(target, _ANY_WEIGHT), request.body)
+        return flow_and_weight(target, self._weights.get(target, _DEFAULT_WEIGHT), request.body)
 
     def _enqueue(self, request: HttpRequest, respond: Respond, flow: object, weight: int) -> None:
         size = len(request.body) + len(request.sent or b"") + sum(map(len, request.headers.values())) + REQUEST_BYTES
@@ -130,34 +144,36 @@ class RequestQueue:
         if not self.fair.add((request, respond), flow, size, weight, since):
             self._refuse(request, respond, "full")
             return
-        self._wake()
+        self._schedule_turn()
 
-    def _wake(self) -> None:
-        if not self._turn_is_due:
-            self._turn_is_due = True
-            asyncio.get_running_loop().call_soon(self._turn)
+    def _schedule_turn(self) -> None:
+        if not self._is_turn_scheduled:
+            self._is_turn_scheduled = True
+            asyncio.get_running_loop().call_soon(self._run_turn)
 
-    def _turn(self) -> None:
-        self._turn_is_due = False
+    def _run_turn(self) -> None:
+        """Start the requests that the fair queue admits now, for at most `TURN_MAX_S`."""
+        self._is_turn_scheduled = False
         began, has_started, replies = self._clock.boottime(), False, self._replies
         for ticket, waited in self.fair.take(began, replies_pile_up=replies.is_full, light_only=replies.is_overfull):
-            self._begin(ticket, waited)
+            self._start_ticket(ticket, waited)
             has_started = True
-            if self._clock.boottime() - began >= TURN_SECONDS:
+            if self._clock.boottime() - began >= TURN_MAX_S:
                 break
         if has_started and self.fair.waiting:
-            self._wake()
-        if self._timer is None and self.fair.waiting:
-            self._timer = asyncio.get_running_loop().call_later(SWEEP_SECONDS, self._sweep)
+            self._schedule_turn()
+        if self._sweep_timer is None and self.fair.waiting:
+            self._sweep_timer = asyncio.get_running_loop().call_later(SWEEP_INTERVAL_S, self._sweep)
 
-    def _begin(self, ticket: Ticket[_Queued], waited: float) -> None:
+    def _start_ticket(self, ticket: Ticket[_Queued], waited: float) -> None:
+        """Act on a request whose turn has come: refuse it if its client has left, decompress it, or start it."""
         request, respond = ticket.request
-        request.waited = waited if waited >= NOTICEABLE_SECONDS else 0.0
+        request.waited = waited if waited >= NOTICEABLE_WAIT_S else 0.0
         if request.waited and request.has_left:
             self.fair.finish(ticket, None, ticket.since)
             self._refuse(request, respond, "gone")
         elif request.sent is None and b"content-encoding" in request.headers:
-            request.release = partial(self._end_inflated, ticket, request.release)
+            request.release = partial(self._release_inflation, ticket, request.release)
             self._inflate(request, respond)
         else:
             self.waited_seconds += request.waited
@@ -165,28 +181,32 @@ class RequestQueue:
             self._start(request, partial(self._finish, [ticket], respond))
 
     def _inflate(self, request: HttpRequest, respond: Respond) -> None:
+        """Decompress the body and queue the request again with its real weight, or respond with the error."""
         if (error := inflate_request(request, self._body_max)) is None:
             self._enqueue(request, respond, *self._weigh(request))
         else:
             request.leave_intake()
             respond(error)
 
-    def _end_inflated(self, ticket: Ticket[_Queued], release: Callable[[], None] | None) -> None:
+    def _release_inflation(self, ticket: Ticket[_Queued], release: Callable[[], None] | None) -> None:
+        """Give back `COMPRESSED_WEIGHT` when the request stops waiting, then call its earlier `release`."""
         self.fair.finish(ticket, None, self._clock.boottime())
-        self._wake()
+        self._schedule_turn()
         if release is not None:
             release()
 
     def _finish(self, running: list[Ticket[_Queued]], respond: Respond, answer: HttpResponse) -> None:
+        """Give back the request's weight and send its response. `running` holds its ticket until the first call."""
         if running:  # `_start` responds a second time if the first failed
             self.fair.finish(running.pop(), len(answer.body) if answer.status == 200 else None, self._clock.boottime())
         if self.fair.waiting:
-            self._wake()
+            self._schedule_turn()
         respond(answer)
 
     def _sweep(self) -> None:
-        self._timer = None
-        for (request, respond), waited in self.fair.sweep(self._clock.boottime(), self._wait_seconds):
+        """Refuse the requests that have waited too long."""
+        self._sweep_timer = None
+        for (request, respond), waited in self.fair.sweep(self._clock.boottime(), self._wait_timeout_s):
             request.waited = waited
             self._refuse(request, respond, "waited")
-        self._wake()
+        self._schedule_turn()

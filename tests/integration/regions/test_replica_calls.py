@@ -23,7 +23,7 @@ def regions(tmp_path_factory):
 
 def test_settings_are_in_force_there_and_only_there(regions):
     east, west = regions.client(EAST), regions.client(WEST)
-    name, context = global_table(east, west), regions.clusters[EAST].router._gateway._context
+    name, context = global_table(east, west), regions.clusters[EAST].router._gateway.base_context
     there = west.describe_table(TableName=name)["Table"]
     arn, stream = there["TableArn"], there["LatestStreamArn"]
     replica = regions.run(describe_replica(name, WEST, context))

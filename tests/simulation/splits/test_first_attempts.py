@@ -15,8 +15,8 @@ from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import PartitionSplitError
-from trizone.router.gateway import _RequestHandler
 from trizone.router.http.messages import HttpRequest
+from trizone.router.request_handler import RequestHandler
 
 ADDITIONS = [
     ("UpdateItem", ADDS[0]),
@@ -105,7 +105,7 @@ def test_a_request_that_is_sent_again_after_a_change_happens_once(change, monkey
     async def story(cluster, caller):
         held, calls = [], []
         with monkeypatch.context() as patch:
-            patch.setattr(_RequestHandler, "succeed", lambda handler, _: held.append(handler))
+            patch.setattr(RequestHandler, "succeed", lambda handler, _: held.append(handler))
             for addition in ADDITIONS * 2:
                 calls.append(asyncio.create_task(caller.send(*addition)))
                 assert await cluster.until(lambda: len(held) == len(calls), 10)

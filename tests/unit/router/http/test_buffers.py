@@ -10,7 +10,7 @@ import pytest
 from tests.support.fakes.router_http import Client, FakeTransport, post
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.router.http.buffers import SLOW_READER_SECONDS, UnsentReplies
-from trizone.router.http.connection import HALF_CLOSED_SECONDS, HttpConnection
+from trizone.router.http.connection import HALF_CLOSED_TIMEOUT_S, HttpConnection
 from trizone.router.http.messages import HttpResponse, may_be_retry
 
 MIB = 1 << 20
@@ -153,9 +153,9 @@ def test_only_the_unanswered_requests_of_a_client_that_has_gone_are_abandoned(en
             client.connection.connection_lost(ConnectionResetError())
         else:
             client.connection.eof_received()
-            await asyncio.sleep(HALF_CLOSED_SECONDS / 2)
+            await asyncio.sleep(HALF_CLOSED_TIMEOUT_S / 2)
             assert not client.abandoned, "it may only have stopped sending"
-            await asyncio.sleep(HALF_CLOSED_SECONDS)
+            await asyncio.sleep(HALF_CLOSED_TIMEOUT_S)
         assert [(each.body, each.has_left) for each in client.abandoned] == [(b"1", True)]
 
     run_virtual(main())

@@ -1,0 +1,227 @@
+"""Holds the state of one request in the gateway's pipeline, and turns its outcome into the response.
+
+`Gateway.handle` creates a `RequestHandler` for each API request and fills it in, stage by stage. The request ends with
+`succeed` or `fail`, which encode the response, report it to the metrics, the slow log and the feeds, and send it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, Protocol
+
+from trizone.cluster.monitoring import request_feed, usage_feed
+from trizone.cluster.monitoring.slow_log import SlowLog
+from trizone.cluster.requests.call import TableLockedError
+from trizone.cluster.requests.executor import CallRunner
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError, in_doubt, internal
+from trizone.router.access.authorization import UnknownTable
+from trizone.router.access.permissions import Arns
+from trizone.router.admin.call_tap import record_usage
+from trizone.router.admin.request_records import shortened, tables_of
+from trizone.router.api import ApiProtocol, Operation, Planner
+from trizone.router.context import RequestContext
+from trizone.router.http.messages import NO_REPLY, HttpRequest, HttpResponse, Respond, with_reason
+from trizone.router.json_protocol import JsonProtocol
+from trizone.router.plan import Plan, StalePlanError, Work, carry_out
+
+if TYPE_CHECKING:
+    from trizone.router.access.guard import Guard, Principal
+
+FALLBACK_PROTOCOL = JsonProtocol("")
+"""Encodes the errors of requests that belong to no API."""
+_NO_BODY: dict[str, Any] = {}  # placeholder until the body is decoded; never modified
+_log = logging.getLogger("trizone.router.gateway")  # the whole pipeline logs under one name
+
+
+class Observer(Protocol):
+    """The gateway's metrics hook, called once per response to an operation."""
+
+    def answered(self, operation: str, table: str, status: int, error: str, seconds: float) -> None:
+        """Count a response.
+
+        `table` is as the request names it, or "" for none or several. `error` is the error's type, or "" for success.
+        """
+        ...
+
+
+class HandlerHost(Protocol):
+    """What a handler needs from the `Gateway`, which this module cannot import without a cycle."""
+
+    base_context: RequestContext
+    guard: Guard | None
+    executor: CallRunner
+    clock: Clock
+    arns: Arns
+    observer: Observer
+    slow_threshold_s: float
+    slow_log: SlowLog
+    feed: request_feed.RequestFeed
+    usage: usage_feed.UsageFeed
+
+    def plan_again(self, error: StalePlanError, handler: RequestHandler) -> None:
+        """Make and run a new plan for the request, or fail it with `error` if it has had too many."""
+
+
+class RequestHandler:
+    """The state of one request. Until its body is valid, `context` is the gateway's shared `base_context`."""
+
+    __slots__ = (
+        "_gateway", "_received", "_respond", "_started_at", "body", "context", "name", "node_ms", "operation", "plan",
+        "protocol", "replans", "reply", "request_id",
+    )  # fmt: skip
+
+    operation: Operation
+    plan: Planner  # the operation's planning function, or its wrapper while faults are injected
+    reply: Callable[[storage_pb2.Reply], bytes]  # turns the node's reply to a `Single` into the response body
+
+    def __init__(self, gateway: HandlerHost, received: HttpRequest, started_at: float, respond: Respond) -> None:
+        self._gateway = gateway
+        self._started_at = started_at
+        self._respond = respond
+        self._received = received
+        self.request_id = received.request_id
+        self.context = gateway.base_context
+        self.name = ""  # the operation's name for metrics and logs; also set for an unsupported operation
+        self.protocol: ApiProtocol = FALLBACK_PROTOCOL
+        self.body: dict[str, Any] = _NO_BODY
+        self.replans = 0  # how often the plan turned out to be stale
+        self.node_ms = 0  # the time that the replying storage node says it spent on a `Single`
+
+    def make_plan(self) -> Plan:
+        """Authorize the request and return its plan, by this router's current catalog. Raises ApiError."""
+        guard = self._gateway.guard
+        if guard is not None and (caller := self.context.caller) is not None:
+            try:
+                guard.authorize(caller, self.operation, self.body)
+            except UnknownTable:
+                return Work(partial(self._with_newer_catalog, guard, caller))
+        return self.plan(self.body, self.context)
+
+    async def _with_newer_catalog(self, guard: Guard, caller: Principal) -> bytes:
+        """Refresh the catalog, then authorize and run the request.
+
+        Authorization needs the resource policy and key schema of a table that this router did not know.
+        """
+        await self.context.catalog.refresh()
+        guard.authorize(caller, self.operation, self.body, final=True)
+        return await carry_out(self.plan(self.body, self.context), self.context.executor)
+
+    def done(self, result: storage_pb2.Reply | ApiError) -> None:
+        """Take the executor's result for a `Single` plan: respond, or plan again if the plan was stale."""
+        if isinstance(result, ApiError):
+            if isinstance(result, StalePlanError):
+                self._gateway.plan_again(result, self)
+            else:
+                self.fail(result)
+            return
+        self.node_ms = result.node_ms
+        try:
+            body = self.reply(result)
+        except ApiError as error:
+            self.fail(error)
+        except Exception:
+            self.fail_unexpectedly()
+        else:
+            self.succeed(body)
+
+    def drop_reply(self) -> None:
+        """Count and log the response as usual, but close the connection instead of sending it."""
+        respond = self._respond
+        self._respond = lambda _: respond(NO_REPLY)
+
+    def succeed(self, body: bytes) -> None:
+        self._answer(self.protocol.encode(body, self.operation.shape, self.request_id), "")
+
+    def fail(self, error: ApiError) -> None:
+        error = error.detached()
+        if self.replans and isinstance(error, TableLockedError) and self.operation.may_write:
+            error = in_doubt(error.message)  # an earlier plan may have written
+        answer = self.protocol.encode_error(error, self.request_id, self._gateway.arns)
+        self._answer(with_reason(answer, error), error.type, error.message)
+
+    def fail_unexpectedly(self) -> None:
+        """Log an unexpected exception and respond with an internal error. Call it from the `except` block."""
+        _log.exception("request failed", extra={"request_id": self.request_id, "operation": self.name})
+        self.fail(internal())
+
+    def _log_fields(self, status: int, error: str, seconds: float) -> dict[str, object]:
+        """Return the fields of a slow request's log line.
+
+        Time not spent on the replying node went to retries, waiting for a leader, or queueing in this process.
+        """
+        fields: dict[str, object] = {
+            "request_id": self.request_id,
+            "operation": self.name,
+            "table": self._table(),
+            "status": status,
+            "error": error,
+            "seconds": round(seconds, 3),
+            "replans": self.replans,
+        }
+        if self._received.waited:
+            fields["waited_seconds"] = round(self._received.waited, 3)
+        if self.node_ms:
+            fields["node_seconds"] = self.node_ms / 1000
+            fields["elsewhere_seconds"] = round(seconds - self.node_ms / 1000, 3)
+        return fields
+
+    def _is_valid(self) -> bool:
+        """Return whether the request names an operation, and its body has passed that operation's shape."""
+        return self.context is not self._gateway.base_context
+
+    def _table(self) -> str:
+        """Return the request's TableName, or "" if it has none or that is not a string."""
+        name = self.body.get("TableName", "")
+        return name if type(name) is str else ""
+
+    def _answer(self, answer: HttpResponse, error: str, message: str = "") -> None:
+        """Report the finished request and send its response. `error` is the error's type, or "" for success."""
+        gateway = self._gateway
+        seconds = gateway.clock.boottime() - self._started_at
+        received = self._received
+        if received.waited or received.has_left:  # only these requests have a deadline of their own
+            gateway.executor.clients.pop(self.request_id, None)
+        gateway.observer.answered(self.name, self._table(), answer.status, error, seconds + received.waited)
+        # Time for which the operation held its answer on purpose does not make the request slow.
+        if seconds >= gateway.slow_threshold_s and seconds - self.context.held_s >= gateway.slow_threshold_s:
+            gateway.slow_log.add(self._started_at + seconds, partial(self._log_fields, answer.status, error, seconds))
+        if gateway.feed.watched:
+            self._add_to_feed(answer, error, message, seconds + received.waited)
+        if gateway.usage.watched and self._is_valid():
+            record_usage(gateway.usage, self.operation, self.body, self.context, error)
+        self._respond(answer)
+
+    def _add_to_feed(self, answer: HttpResponse, error: str, message: str, seconds: float) -> None:
+        record = request_feed.RequestRecord(
+            time=self._gateway.clock.wall(),
+            operation=self.name,
+            table=tables_of(self.operation if self._is_valid() else None, self.body),
+            status=answer.status,
+            error=error,
+            message=shortened(message),
+            milliseconds=round(seconds * 1000, 3),
+            request_id=self.request_id,
+        )
+        self._gateway.feed.add(record)
+
+
+class InternalRequestHandler(RequestHandler):
+    """The handler of a `Gateway.invoke`, whose outcome goes to the future `result`.
+
+    It reports nothing to metrics or feeds: only the client's request that caused it is counted.
+    """
+
+    result: asyncio.Future[bytes]
+
+    def succeed(self, body: bytes) -> None:
+        if not self.result.done():
+            self.result.set_result(body)
+
+    def fail(self, error: ApiError) -> None:
+        if not self.result.done():
+            self.result.set_exception(error)
