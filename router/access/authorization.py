@@ -1,8 +1,9 @@
-"""Authorizes requests against identity and resource policies.
+"""Authorizes requests against identity and resource policies. `Guard` calls it once the sender is authenticated.
 
 A request needs one or more permissions (router/access/permissions.py), each an action on a resource. Each is evaluated
 against the user's and the table's policies, as IAM does within one account: any Deny denies, otherwise any Allow
-allows, and the default is deny. Condition keys are computed only if an applicable policy has conditions.
+allows, and the default is deny. Condition keys are computed only if an applicable policy has conditions. Admins are
+allowed everything.
 """
 
 from __future__ import annotations
@@ -24,13 +25,14 @@ from trizone.router.api import Operation
 from trizone.router.tables.attachments import attachments_of, stream_label, stream_owner
 
 RESOURCE_STATEMENTS_MAX = 4_096
-SURE_MAX = 4_096
+CACHED_ALLOWS_MAX = 4_096
+"""The size at which a user's cache of allowed requests, `Account.sure`, is cleared."""
 _STREAM_ACTIONS = frozenset(
     f"dynamodb:{name}" for name in ("DescribeStream", "GetRecords", "GetShardIterator", "ListStreams")
 )
 
 
-class UnknownTable(Exception):  # noqa: N818 - a question, not a fault
+class UnknownTable(Exception):  # noqa: N818 - a request to refresh the catalog, not a failure
     """The request names a table or record that this catalog lacks. A newer one may have it, with a resource policy."""
 
 
@@ -42,7 +44,7 @@ class ConditionContext(NamedTuple):
     now: float
 
     def context(self, region: str, wanted: AbstractSet[str]) -> dict[str, tuple[str, ...]]:
-        """The metadata as condition keys."""
+        """Return the metadata as IAM condition keys. The time is included only if its keys are among the `wanted`."""
         known: dict[str, tuple[str, ...]] = {
             "aws:securetransport": ("true" if self.secure else "false",),
             "aws:requestedregion": (region,),
@@ -61,33 +63,36 @@ def check_access(
     operation: Operation,
     body: dict[str, Any],
     topology: Topology,
-    circumstances: ConditionContext,
+    metadata: ConditionContext,
     region: str,
     *,
     final: bool = False,
     replica: Table | None = None,
 ) -> None:
-    """Raises `AccessDeniedException` unless the user has all permissions. Raises UnknownTable if the catalog must be
-    refreshed first; `final` says that it was. `replica` is the request's table if that is in another `region`.
+    """Check that the user has all permissions that the request needs. Raises `AccessDeniedException` otherwise.
+
+    Raises UnknownTable if the catalog must be refreshed first; `final` says that it was. `replica` is the request's
+    table if that is in another `region`.
     """
     if account.admin:
         return
-    asked = list(operation.permissions(body, Arns(region, account.account_id, topology.records)))
-    for ask in asked:
-        table = replica or _table_of(ask, topology, final)
-        _check(account, ask, table, circumstances, region, final)
-    _keep_if_sure(account, operation, body, asked)
+    accesses = list(operation.permissions(body, Arns(region, account.account_id, topology.records)))
+    for access in accesses:
+        table = replica or _table_of(access, topology, final)
+        _check(account, access, table, metadata, region, final)
+    _cache_allow(account, operation, body, accesses)
 
 
-def check_identity(account: Account, ask: AccessRequest, circumstances: ConditionContext, region: str) -> None:
-    """As `check_access`, for a resource that has no policy of its own."""
+def check_identity(account: Account, access: AccessRequest, metadata: ConditionContext, region: str) -> None:
+    """Check one permission against the user's policies alone, for a resource that has none. Raises ApiError."""
     if not account.admin:
-        _check(account, ask, None, circumstances, region, final=True)
+        _check(account, access, None, metadata, region, final=True)
 
 
-def is_sure(account: Account, operation: Operation, body: dict[str, Any], topology: Topology) -> bool:
-    """Whether an unconditional Allow is cached for this request. This is the fast path of most requests, and does not
-    consider the table's resource policy.
+def is_cached(account: Account, operation: Operation, body: dict[str, Any], topology: Topology) -> bool:
+    """Return whether an unconditional Allow is cached for this request, which is the fast path of most requests.
+
+    The cache knows only the user's policies, so it does not apply to a table that has a resource policy.
     """
     name = body.get("TableName")
     if name is None or (operation.name, name, body.get("IndexName")) not in account.sure:
@@ -96,85 +101,92 @@ def is_sure(account: Account, operation: Operation, body: dict[str, Any], topolo
     return table is not None and not table.resource_policy
 
 
-def _keep_if_sure(account: Account, operation: Operation, body: dict[str, Any], asks: list[AccessRequest]) -> None:
-    """Cache the decision if a statement allows it and no applicable statement has conditions."""
-    if operation.spec.permissions not in (on_item, on_rows):
+def _cache_allow(account: Account, operation: Operation, body: dict[str, Any], accesses: list[AccessRequest]) -> None:
+    """Cache the decision if a statement of the user allows it and no applicable one denies or has conditions."""
+    if operation.spec.permissions not in (on_item, on_rows):  # these need one permission, given by the cache key
         return
-    own, wanted = account.applicable(asks[0].action, asks[0].resource)
-    if own and not wanted and not any(each.deny for each in own):
-        if len(account.sure) >= SURE_MAX:
+    statements, used_keys = account.applicable(accesses[0].action, accesses[0].resource)
+    if statements and not used_keys and not any(each.deny for each in statements):
+        if len(account.sure) >= CACHED_ALLOWS_MAX:
             account.sure.clear()
         account.sure.add((operation.name, body["TableName"], body.get("IndexName")))
 
 
-def _table_of(ask: AccessRequest, topology: Topology, final: bool) -> Table | None:
-    table = topology.table_named(ask.table) if ask.table else None
-    if ask.action in _STREAM_ACTIONS:  # a deleted table's stream keeps its policies, whatever has the name now
-        label = stream_label(ask.resource)
+def _table_of(access: AccessRequest, topology: Topology, final: bool) -> Table | None:
+    """Return the table whose resource policies govern the access, or None if there is none in this catalog."""
+    table = topology.table_named(access.table) if access.table else None
+    if access.action in _STREAM_ACTIONS:  # a deleted table's stream keeps its policies, whatever has the name now
+        label = stream_label(access.resource)
         if label != "*" or final:  # a listing would include the streams of a new table that is still unknown here
-            table = stream_owner(topology, ask.table, label) or table
+            table = stream_owner(topology, access.table, label) or table
     return table
 
 
 def _check(
-    account: Account, ask: AccessRequest, table: Table | None, circumstances: ConditionContext, region: str, final: bool
+    account: Account, access: AccessRequest, table: Table | None, metadata: ConditionContext, region: str, final: bool
 ) -> None:
-    own, wanted = account.applicable(ask.action, ask.resource)
-    if ((table is None and ask.table and ask.exists) or not ask.is_known) and not final:
-        if any(each.deny and not each.conditions for each in own):
-            raise denied(account.arn, ask, "with an explicit deny in an identity-based policy")
+    """Evaluate one permission against the user's, the table's and the stream's policies. Raises as `check_access`."""
+    user_statements, used_keys = account.applicable(access.action, access.resource)
+    is_table_missing = table is None and access.table and access.exists
+    if (is_table_missing or not access.is_known) and not final:
+        # No resource policy can override an unconditional Deny, so that needs no newer catalog.
+        if any(each.deny and not each.conditions for each in user_statements):
+            raise denied(account.arn, access, "with an explicit deny in an identity-based policy")
         raise UnknownTable
-    of_table = (
-        _resource_statements(table.resource_policy, account.arn, account.account_id, ask.action, ask.resource)
+    table_statements = (
+        _resource_statements(table.resource_policy, account.arn, account.account_id, access.action, access.resource)
         if table is not None and table.resource_policy
         else ()
     )
-    if table is not None and table.stream_attachments and stream_label(ask.resource):
-        of_stream = attachments_of(table, ask.resource).resource_policy
-        of_table += (
-            _resource_statements(of_stream, account.arn, account.account_id, ask.action, ask.resource)
-            if of_stream
+    if table is not None and table.stream_attachments and stream_label(access.resource):
+        stream_policy = attachments_of(table, access.resource).resource_policy
+        table_statements += (
+            _resource_statements(stream_policy, account.arn, account.account_id, access.action, access.resource)
+            if stream_policy
             else ()
         )
-    wanted |= condition_keys(of_table)
+    used_keys |= condition_keys(table_statements)
     context: Context = {}
-    if wanted:
-        context = {**account.context, **circumstances.context(region, wanted), **ask.details(table, wanted)}
-    if ask.action == SEARCH_ACTION:
-        own, of_table = _for_search(own), _for_search(of_table)
-    by_user, by_table = verdict(own, context), verdict(of_table, context)
+    if used_keys:
+        context = {**account.context, **metadata.context(region, used_keys), **access.details(table, used_keys)}
+    if access.action == SEARCH_ACTION:
+        user_statements, table_statements = _for_search(user_statements), _for_search(table_statements)
+    by_user, by_table = verdict(user_statements, context), verdict(table_statements, context)
     if by_user is Verdict.DENY:
-        raise denied(account.arn, ask, "with an explicit deny in an identity-based policy")
+        raise denied(account.arn, access, "with an explicit deny in an identity-based policy")
     if by_table is Verdict.DENY:
-        raise denied(account.arn, ask, "with an explicit deny in a resource-based policy")
+        raise denied(account.arn, access, "with an explicit deny in a resource-based policy")
     if by_user is Verdict.NOTHING and by_table is Verdict.NOTHING:
-        raise denied(account.arn, ask, f"because no identity-based policy allows the {ask.action} action")
-    if table is None and ask.table and ask.exists and wanted:
+        raise denied(account.arn, access, f"because no identity-based policy allows the {access.action} action")
+    if is_table_missing and used_keys:
         # Fail now: a table created concurrently would be used without checking the policy's key conditions.
         raise resource_not_found()
 
 
 def _for_search(statements: Iterable[Statement]) -> tuple[Statement, ...]:
-    """Otherwise `ForAllValues`, which is true for a missing key, would open all items to a user who may read some."""
+    """Drop the Allow statements with fine-grained conditions, which a vector search has no keys for.
+
+    Otherwise `ForAllValues`, which is true for a missing key, would open all items to a user who may read some.
+    """
     return tuple(each for each in statements if each.deny or FINE_GRAINED_KEYS.isdisjoint(condition_keys([each])))
 
 
 @lru_cache(maxsize=RESOURCE_STATEMENTS_MAX)
 def _resource_statements(document: str, arn: str, account_id: str, action: str, resource: str) -> tuple[Statement, ...]:
-    """The statements of a table's policy that match this user and action."""
+    """Return the statements of a resource policy that match this user and action. An unreadable policy denies all."""
     try:
         policy = policy_of(document, of_resource=True)
     except ApiError:  # a newer version's policy may contain a Deny
-        return policy_of(_NOBODY, of_resource=True)
+        return policy_of(_DENY_ALL, of_resource=True)
     return tuple(each for each in policy if each.names(arn, account_id) and each.applies(action, resource, {}))
 
 
-_NOBODY = '{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*"}}'
+_DENY_ALL = '{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*"}}'
 
 
-def denied(arn: str, ask: AccessRequest, reason: str) -> ApiError:
-    """`AccessDeniedException` as DynamoDB words it."""
+def denied(arn: str, access: AccessRequest, reason: str) -> ApiError:
+    """Return an `AccessDeniedException` as DynamoDB words it."""
     return ApiError(
         "AccessDeniedException",
-        f"User: {arn} is not authorized to perform: {ask.action} on resource: {ask.resource} {reason}",
+        f"User: {arn} is not authorized to perform: {access.action} on resource: {access.resource} {reason}",
     )

@@ -1,7 +1,8 @@
 """Authenticates and authorizes each request according to the auth mode.
 
 `enforce` rejects with DynamoDB's errors. `warn` allows everything, but counts and logs the requests that `enforce`
-would reject. With `off` there is no guard.
+would reject. With `off` there is no guard. The gateway calls `authenticate` before it decodes a body, and `authorize`
+before each plan.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 from trizone.cluster.security.sigv4 import SERVICE, Request, Verifier
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
-from trizone.router.access.authorization import ConditionContext, UnknownTable, check_access, check_identity, is_sure
+from trizone.router.access.authorization import ConditionContext, UnknownTable, check_access, check_identity, is_cached
 from trizone.router.access.credentials import Account, Credentials
 from trizone.router.access.permissions import AccessRequest
 from trizone.router.api import Operation
@@ -22,7 +23,7 @@ from trizone.router.api import Operation
 if TYPE_CHECKING:
     from trizone.cluster.catalog.topology import Topology
 
-WARN_SECONDS = 60.0
+WARN_INTERVAL_S = 60.0
 WARNED_MAX = 1_000
 
 
@@ -31,14 +32,17 @@ class Principal(NamedTuple):
 
     access_key: str
     account: Account | None
-    circumstances: ConditionContext
+    metadata: ConditionContext
 
 
 _log = logging.getLogger(__name__)
 
 
 class Guard:
-    """Authenticates and authorizes requests. `wall` returns seconds since the epoch."""
+    """Applies the auth mode to signature and policy checks. Its methods raise for a refusal only in `enforce` mode.
+
+    `wall` returns seconds since the epoch, and `topology` the router's current view of the catalog.
+    """
 
     def __init__(
         self,
@@ -48,24 +52,27 @@ class Guard:
         wall: Callable[[], float],
         topology: Callable[[], Topology],
     ) -> None:
-        self.refusals: dict[str, int] = {}
-        self._enforces = mode == "enforce"
-        self._verifier_of = cache(partial(Verifier, region, credentials.find))
+        self.refusals: dict[str, int] = {}  # counts by error type, in both modes
+        self._is_enforcing = mode == "enforce"
+        self._verifier_of = cache(partial(Verifier, region, credentials.find))  # by the service's signing name
         self._region = region
         self._wall = wall
         self._topology = topology
-        self._warned: dict[tuple[str, str], float] = {}
+        self._warned_at: dict[tuple[str, str], float] = {}  # by error type, and user or address
 
     def authenticate(self, request: Request, address: str, secure: bool, service: str = SERVICE) -> Principal:
-        """Who signed the request for this service. Raises ApiError."""
+        """Verify the request's signature for this service, and return who signed it. Raises ApiError.
+
+        `address` is the client's, and `secure` means HTTPS. Both are kept for the conditions of policies.
+        """
         now = self._wall()
-        circumstances = ConditionContext(address, secure, now)
+        metadata = ConditionContext(address, secure, now)
         try:
             access_key, key = self._verifier_of(service).verify(request, now)
         except ApiError as error:
             self._refuse(error, address, "")
-            return Principal("", None, circumstances)
-        return Principal(access_key, key.account, circumstances)
+            return Principal("", None, metadata)
+        return Principal(access_key, key.account, metadata)
 
     def authorize(
         self,
@@ -76,26 +83,34 @@ class Guard:
         final: bool = False,
         replica: Table | None = None,
     ) -> None:
-        """Whether the caller may do it. Raises ApiError, and UnknownTable unless `final`: see `check_access`."""
+        """Check that the caller's and the table's policies allow the request. Raises ApiError.
+
+        Raises UnknownTable if the catalog must be refreshed first, unless `final` says that it was. `replica` is the
+        request's table if that is in another region.
+        """
         account = caller.account
         if account is None or account.admin:
             return
         topology = self._topology()
-        if is_sure(account, operation, body, topology):
+        if is_cached(account, operation, body, topology):
             return
         try:
             region = replica.region if replica else self._region
-            check_access(account, operation, body, topology, caller.circumstances, region, final=final, replica=replica)
+            check_access(account, operation, body, topology, caller.metadata, region, final=final, replica=replica)
         except UnknownTable:
-            if self._enforces:
+            if self._is_enforcing:  # `warn` would allow the request anyway, so it needs no newer catalog
                 raise
         except ApiError as error:
             if error.type != "AccessDeniedException":
                 raise  # the request is malformed, regardless of its sender
-            self._refuse(error, caller.circumstances.address, account.name)
+            self._refuse(error, caller.metadata.address, account.name)
 
     def require_admin(self, request: Request, address: str, secure: bool, or_action: str = "") -> None:
-        """For pages about the whole cluster, which no policy can allow, except by `or_action`. Raises ApiError."""
+        """Authenticate a request for an admin route, and check that an admin sent it. Raises ApiError.
+
+        These routes concern the whole cluster, so no policy can allow them, unless the route names an `or_action`: then
+        a user who is allowed that action on "*" passes too.
+        """
         caller = self.authenticate(request, address, secure)
         if or_action:
             self.check_any(caller, [AccessRequest(or_action, "*")])
@@ -103,32 +118,33 @@ class Guard:
             self.check_admin(caller)
 
     def check_admin(self, caller: Principal) -> None:
-        """Raises ApiError."""
+        """Check that the caller is an admin. Raises ApiError."""
         if (account := caller.account) is not None and not account.admin:
             error = ApiError("AccessDeniedException", f"User {account.name} is not an admin")
-            self._refuse(error, caller.circumstances.address, account.name)
+            self._refuse(error, caller.metadata.address, account.name)
 
-    def check_any(self, caller: Principal, asks: Sequence[AccessRequest]) -> None:
-        """Raises the first refusal, unless the caller's own policies allow one of `asks`."""
+    def check_any(self, caller: Principal, accesses: Sequence[AccessRequest]) -> None:
+        """Check that the caller's own policies allow at least one of `accesses`. Raises the first refusal otherwise."""
         if (account := caller.account) is None:
             return
         refusals = []
-        for ask in asks:
+        for access in accesses:
             try:
-                check_identity(account, ask, caller.circumstances, self._region)
+                check_identity(account, access, caller.metadata, self._region)
                 return
             except ApiError as error:
                 refusals.append(error.detached())
-        self._refuse(refusals[0], caller.circumstances.address, account.name)
+        self._refuse(refusals[0], caller.metadata.address, account.name)
 
     def _refuse(self, error: ApiError, address: str, user: str) -> None:
+        """Count a refusal, and raise it in `enforce` mode. In `warn` mode log it, once a minute per type and sender."""
         self.refusals[error.type] = self.refusals.get(error.type, 0) + 1
-        if self._enforces:
+        if self._is_enforcing:
             raise error
         now = self._wall()
-        place = (error.type, user or address)
-        if now - self._warned.get(place, -WARN_SECONDS) >= WARN_SECONDS:
-            if len(self._warned) >= WARNED_MAX:
-                self._warned.clear()
-            self._warned[place] = now
+        warning_key = (error.type, user or address)
+        if now - self._warned_at.get(warning_key, -WARN_INTERVAL_S) >= WARN_INTERVAL_S:
+            if len(self._warned_at) >= WARNED_MAX:
+                self._warned_at.clear()
+            self._warned_at[warning_key] = now
             _log.warning("would be refused if auth were enforced: %s (from %s)", error, address or "an unknown address")

@@ -1,4 +1,9 @@
-"""The job that fills a new table from the archive. It writes each item once, in key order."""
+"""Runs the job that fills a new table from the archive. It writes each item once, in key order.
+
+A restore request only records the job (`restores.py`); a router's job runner then calls `run_restore`, and
+`drop_partial_table` if the job fails. The job's checkpoint is the row key from which items remain to be written, so a
+later run, on any router, resumes there. Progress is reported in thousandths of the key space.
+"""
 
 from __future__ import annotations
 
@@ -28,45 +33,54 @@ from trizone.router.jobs.run import JobContext, JobFailedError, JobRun
 from trizone.router.jobs.table_scan import fraction_at
 
 RESTORE_MIN_S = 1.0
-"""Clients expect a restore to be in progress right after the call."""
+"""The shortest time that a restore takes: clients expect it to be in progress right after the call."""
 INDEX_WAIT_MS: Final = 200
-_WHILE_LOADING: Final = {"streams": (), "ttl_attribute": "", "recovery_days": 0, "deletion_protection": False}
-"""The settings that take effect only once the table is full. Only a cluster restore has them."""
+_DEFERRED_SETTINGS: Final = {"streams": (), "ttl_attribute": "", "recovery_days": 0, "deletion_protection": False}
+"""The settings that take effect only once the table is full, with their values until then. Only a cluster restore sets
+them.
+"""
 
 
 def while_loading(definition: Table) -> Table:
-    """The table as the restore creates it."""
-    return replace(definition, loading=RESTORE, **_WHILE_LOADING)
+    """Return the definition with which the restore creates the table: marked as loading, without deferred settings."""
+    return replace(definition, loading=RESTORE, **_DEFERRED_SETTINGS)
 
 
 async def run_restore(run: JobRun) -> None:
-    """Create the table, fill it from the checkpoint on, and open it."""
+    """Create the table, fill it from the checkpoint on, wait for its indexes, and open it to clients."""
     context, restore = run.context, run.job.details(Restore)
-    wanted = while_loading(restore.definition)
-    if run.checkpoint < ALL_KEYS.high and (table := await create_table(run, wanted, inherits_key=True)).loading:
+    definition = while_loading(restore.definition)
+    # A checkpoint at the end of the key space means that an earlier run has filled and verified the table.
+    if run.checkpoint < ALL_KEYS.high and (table := await create_table(run, definition, inherits_key=True)).loading:
         earliest_end = context.clock.boottime() + RESTORE_MIN_S
         await _fill(run, table, restore.archived)
         await _await_indexes(context, context.table(run.job.table))
         await asyncio.sleep(earliest_end - context.clock.boottime())
         run.advance(1000, 1000, ALL_KEYS.high)
         await run.save()
-    await open_table(run, **{name: getattr(restore.definition, name) for name in _WHILE_LOADING})
+    await open_table(run, **{name: getattr(restore.definition, name) for name in _DEFERRED_SETTINGS})
 
 
 async def _fill(run: JobRun, table: Table, source: ArchivedPeriod) -> None:
+    """Write the archived items, and verify their number. Raises JobFailedError if the archive is damaged."""
     folder = folder_of(run.context, source)
     try:
-        counted = (await folder.contents(source)).items
+        archived_count = (await folder.contents(source)).items
         written = await _write_items(run, table, folder, source)
     except CorruptItem as error:
         raise JobFailedError(ArchiveDamagedError.code, f"An archived item is damaged: {error}") from None
-    await _check_count(run.context, table, written if counted is None else counted)
+    await _check_count(run.context, table, written if archived_count is None else archived_count)
 
 
 async def _write_items(run: JobRun, table: Table, folder: TableFolder, source: ArchivedPeriod) -> int | None:
-    """Returns how many items the job has written; None if a router of release 288832b has written some."""
+    """Write the items from the checkpoint on, and advance the checkpoint after each page.
+
+    Return how many items all runs of the job have written, or None if a router of release 288832b, which does not count
+    them, has written some.
+    """
     restore, keys = run.job.details(Restore), KeyRange(run.checkpoint or ALL_KEYS.low, ALL_KEYS.high)
-    is_counted, written = restore.written[0] == run.checkpoint, restore.written[1]
+    counted_up_to, written = restore.written
+    is_counted = counted_up_to == run.checkpoint
     async with read_ahead(items_of(folder, source, keys)) as pages:
         async for page in pages:
             rejected = await write_all(run.context, table, [BulkWrite(key, body, size) for key, size, body in page])
@@ -80,7 +94,10 @@ async def _write_items(run: JobRun, table: Table, folder: TableFolder, source: A
 
 
 async def _check_count(context: JobContext, table: Table, expected: int | None) -> None:
-    """Raise JobFailedError unless the partitions' leaders hold exactly so many items. Older nodes cannot tell."""
+    """Raise JobFailedError unless the partitions' leaders hold exactly `expected` items.
+
+    The check is skipped if that number is unknown, or if the cluster may have older nodes, which cannot report it.
+    """
 
     async def count(partition: Partition) -> int:
         request = storage_pb2.Statistics(current=True)
@@ -93,13 +110,14 @@ async def _check_count(context: JobContext, table: Table, expected: int | None) 
 
 
 async def _await_indexes(context: JobContext, table: Table) -> None:
+    """Wait until each partition's writes have reached all of the table's global and vector indexes."""
     async def wait(partition: Partition) -> None:
         for index in table.derived_indexes:
-            wanted = storage_pb2.IndexWait(index_table=index.table, wait_ms=INDEX_WAIT_MS)
+            index_wait = storage_pb2.IndexWait(index_table=index.table, wait_ms=INDEX_WAIT_MS)
             while True:
-                call = Call.to(partition, table, storage_pb2.Statistics(index_wait=wanted))
-                wanted.position = (await context.executor.call(call)).statistics.index_lacks
-                if not wanted.position:
+                call = Call.to(partition, table, storage_pb2.Statistics(index_wait=index_wait))
+                index_wait.position = (await context.executor.call(call)).statistics.index_lacks
+                if not index_wait.position:
                     break
                 await asyncio.sleep(INDEX_WAIT_MS / 1000)
 
@@ -107,7 +125,10 @@ async def _await_indexes(context: JobContext, table: Table) -> None:
 
 
 async def drop_partial_table(run: JobRun) -> None:
-    """A failed restore leaves no table that could be mistaken for a complete one."""
+    """Delete the table of a failed restore, so that it cannot be mistaken for a complete one.
+
+    A table that has opened, or another table of the same name, is left alone.
+    """
     catalog, definition = run.context.catalog, run.job.details(Restore).definition
     await catalog.refresh()
     table = catalog.topology.table_named(definition.name)

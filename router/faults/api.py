@@ -1,4 +1,9 @@
-"""A router's faults: the route that sets, lists and clears them, and the gateway's hook."""
+"""Connects a router to fault injection: it serves the route that sets, lists and clears faults, and applies them.
+
+A *fault* is a failure that a user injects for a test. The router checks a new fault against the catalog and sends it,
+through its `FaultAgent`, to auto-admin's fault controller. The controller sends the active faults to every process, and
+they arrive here in `RouterFaults.apply`.
+"""
 
 from __future__ import annotations
 
@@ -37,12 +42,17 @@ from trizone.router.faults.triggers import BatchFaults
 from trizone.router.faults.validation import check_fault
 from trizone.router.http.messages import HttpRequest
 
-COMMAND_SECONDS: Final = 60.0
+COMMAND_TIMEOUT_S: Final = 60.0
 _TARGET: Final = re.compile(PATH.encode() + rb"(?:/([0-9]{1,18}))?")
 
 
 class RouterFaults:
-    """`active`: a fault may affect requests. The methods that take or return faults raise FaultError."""
+    """One router's view of the active faults, and the gateway's `FaultInjector`.
+
+    `active` is true while a fault may affect requests; only then does the gateway call `wrap`. `route` is the admin
+    route, `events` counts injected throttles and conflicts, and `batches` is the hook for triggers. `add`, `list` and
+    `clear` raise FaultError.
+    """
 
     def __init__(
         self,
@@ -66,22 +76,23 @@ class RouterFaults:
         self._state = FaultState()
 
     async def apply(self, state: FaultState) -> None:
-        """Follow the active faults."""
+        """Adopt the controller's current faults, keeping for `wrap` only the kinds that affect API requests."""
         kinds = (REQUEST_KINDS - TRIGGER_KINDS) | {"lose-region"}
         faults = {id_: fault for id_, fault in state.faults.items() if fault.kind in kinds}
         self._state = msgspec.structs.replace(state, faults=faults)
         self.active = bool(faults or state.iterators)
         self.batches.apply(state)
+        # Each table with a key-disabled fault keeps the time at which this router first saw the fault.
         known, now = self._catalog.disabled_keys, self._clock.wall()
         self._catalog.disabled_keys = {each.table: known.get(each.table, now) for each in state.of_kind("key-disabled")}
         self.events.keep_only(self._catalog.find)
 
     def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Planner:
-        """The operation's plan under the active faults, for one request."""
+        """Return a planner that applies the active faults to one request. `drop_reply` suppresses its response."""
         return FaultyRequest(self._agent, self._state, self.events, operation, drop_reply).plan
 
     async def add(self, fault: Fault) -> Sequence[FaultStatus]:
-        """Set a fault in the whole region. Returns its status."""
+        """Check a fault, do what its kind needs beforehand, and set it in the whole region. Return its status."""
         self._check_allowed()
         await self._catalog.refresh()
         topology = self._catalog.topology
@@ -93,19 +104,20 @@ class RouterFaults:
         elif fault.kind in STOP_KINDS and fault.node is None:  # the other processes look only at the node
             fault = msgspec.structs.replace(fault, node=await find_leader(fault, self._catalog, self._transport))
         nodes = {node.address: NodeLocation(node.name, node.zone) for node in topology.nodes.values()}
-        return await self._agent.command(AddFault(fault, nodes), COMMAND_SECONDS)
+        return await self._agent.command(AddFault(fault, nodes), COMMAND_TIMEOUT_S)
 
     async def list(self, id_: int | None = None) -> Sequence[FaultStatus]:
-        """The active faults, or one fault even if it has ended."""
+        """Return the active faults, or the one with this id even if it has ended."""
         self._check_allowed()
-        return await self._agent.command(ListFaults(id_), COMMAND_SECONDS)
+        return await self._agent.command(ListFaults(id_), COMMAND_TIMEOUT_S)
 
     async def clear(self, id_: int | None = None) -> Sequence[FaultStatus]:
         """End one fault or all, and return them."""
         self._check_allowed()
-        return await self._agent.command(ClearFaults(id_), COMMAND_SECONDS)
+        return await self._agent.command(ClearFaults(id_), COMMAND_TIMEOUT_S)
 
     async def _serve(self, request: HttpRequest) -> bytes:
+        """Answer a request to the route with JSON, turning a FaultError into a ValidationException."""
         refuse_web_pages(request, "use faults")
         try:
             return msgspec.json.encode(await self._route(request))

@@ -1,6 +1,11 @@
-"""Applies faults to a request after its authorization and validation.
+"""Applies injected faults to a request, after its authorization and validation.
 
-The result is an ordinary plan, so the gateway renders, counts and logs the response like any other.
+While faults are active, the gateway plans each request through `FaultyRequest.plan`. The result is an ordinary plan, so
+the gateway renders, counts and logs the response like any other.
+
+A request's *members* are the single reads and writes in it: one for PutItem, many for a batch or transaction. A *hit*
+is one request that a fault affects. Auto-admin's fault controller counts the hits of all routers, because a fault may
+end after a number of them.
 """
 
 from __future__ import annotations
@@ -36,11 +41,12 @@ from trizone.router.streams.identifiers import expired_iterator
 from trizone.router.transactions.requests import canceled, cancellation_reason, throttle_failure
 
 COUNT_SECONDS: Final = 10.0
-_FAILURES: Final = ("throttle", "unprocessed", "conflict", "write-conflict", "internal-error", "expired-iterator")
+"""The timeout for the fault controller to count a hit."""
+_FAILURE_KINDS: Final = ("throttle", "unprocessed", "conflict", "write-conflict", "internal-error", "expired-iterator")
 
 
 class FaultyRequest:
-    """One request that arrived while faults were set. It counts once, even if the gateway plans it again."""
+    """One request that arrived while faults were set. It counts as one hit, even if the gateway plans it again."""
 
     def __init__(
         self,
@@ -52,23 +58,23 @@ class FaultyRequest:
     ) -> None:
         self._agent = agent
         self._faults = state.faults
-        self._expired = state.iterators
+        self._expired_iterators = state.iterators
         self._events = events
-        self._is_counted = False
-        self._iterator = ""
+        self._are_events_counted = False
+        self._iterator_hash = ""  # of a GetRecords request's shard iterator
         self._operation = operation
         self._drop_reply = drop_reply
-        self._hits: dict[tuple[str, ...], Fault | None] = {}
+        self._hits: dict[tuple[str, ...], Fault | None] = {}  # the results of `_take_hit`, by its arguments
 
     def plan(self, body: dict[str, Any], context: RequestContext) -> Plan:
-        """Replaces the operation's `plan`. Raises ApiError."""
+        """Return the operation's own plan if no fault matches, or else one that applies the faults. Raises ApiError."""
         if any(fault.kind == "lose-region" for fault in self._faults.values()):
             self._drop_reply()
             raise unavailable("A fault has made the region unreachable")
-        plan = self._operation.spec.plan(body, context)
+        plan = self._operation.spec.plan(body, context)  # first, so that an invalid request gets its usual error
         if context.operation == "GetRecords":
-            self._iterator = blake2b(body["ShardIterator"].encode(), digest_size=8).hexdigest()
-            if self._iterator in self._expired:
+            self._iterator_hash = blake2b(body["ShardIterator"].encode(), digest_size=8).hexdigest()
+            if self._iterator_hash in self._expired_iterators:
                 raise expired_iterator()
         faults = {id_: fault for id_, fault in self._faults.items() if may_affect(fault, self._operation)}
         members = members_of(self._operation, body) if faults else []
@@ -76,60 +82,67 @@ class FaultyRequest:
         return Work(partial(self._run, body, context, members)) if self._faults else plan
 
     async def _run(self, body: dict[str, Any], context: RequestContext, members: list[RequestMember]) -> bytes:
+        """Execute or fail the request, and then delay or drop its response, as the matching faults demand."""
         if is_on_items(self._operation) and not await _tables_exist(context, members):
-            return await self._execute(body, context)
-        slow, failure = await self._hit("slow"), await self._hit(*_FAILURES)
+            return await self._execute(body, context)  # it fails as usual, and uses up no hit
+        slow, failure = await self._take_hit("slow"), await self._take_hit(*_FAILURE_KINDS)
         if slow or failure or any(fault.kind == "lost-reply" for fault in self._faults.values()):
             # Trizone recognizes an SDK's retry and DynamoDB does not. Under a fault, users need DynamoDB's behaviour.
             context = context.without_invocation_id()
-        delay = slow.delay or 0.0 if slow else 0.0
+        delay = (slow.delay or 0.0) if slow else 0.0
         try:
             response = await (self._fail(failure, body, context, members) if failure else self._execute(body, context))
         except ApiError as error:
-            await asyncio.sleep(0.0 if isinstance(error, StalePlanError) else delay)
+            await asyncio.sleep(0.0 if isinstance(error, StalePlanError) else delay)  # a new plan brings its own delay
             raise
-        if not failure and await self._hit("lost-reply"):
+        if not failure and await self._take_hit("lost-reply"):
             self._drop_reply()
         await asyncio.sleep(delay)
         return response
 
-    async def _hit(self, *kinds: str) -> Fault | None:
-        """The oldest matching fault of these kinds that has requests left."""
+    async def _take_hit(self, *kinds: str) -> Fault | None:
+        """Have the controller count a hit, and return the oldest matching fault of these kinds with requests left."""
         if kinds not in self._hits:
             ids = [id_ for id_, fault in self._faults.items() if fault.kind in kinds]
             try:
-                counted = await self._agent.command(CountHit(ids, self._iterator), COUNT_SECONDS) if ids else []
+                counted = await self._agent.command(CountHit(ids, self._iterator_hash), COUNT_SECONDS) if ids else []
             except FaultError:
                 counted = []  # the faults have ended with their controller
             self._hits[kinds] = counted[0].fault if counted else None
         return self._hits[kinds]
 
     async def _execute(self, body: dict[str, Any], context: RequestContext) -> bytes:
+        """Plan and run the request as if there were no faults."""
         return await carry_out(self._operation.spec.plan(body, context), context.executor)
 
     async def _fail(
         self, fault: Fault, body: dict[str, Any], context: RequestContext, members: list[RequestMember]
     ) -> bytes:
-        """Fail the affected members. Only a batch executes the others. Raises ApiError."""
+        """Fail the members that the fault affects. Raises ApiError, unless the request is a batch that reports them.
+
+        Only a batch executes its other members. It returns the affected ones as unprocessed or as failed statements.
+        """
         operation, group = context.operation, self._operation.spec.group
         if fault.kind == "internal-error" or not is_on_items(self._operation):
             raise _request_error(fault, operation)
-        errors = {at: _member_error(fault, members[at], context) for at in affected(fault, self._operation, members)}
-        if not self._is_counted and fault.kind != "write-conflict":
-            self._is_counted = True
-            for at, error in errors.items():
-                self._events.count(members[at].table, error)
+        errors = {i: _member_error(fault, members[i], context) for i in affected(fault, self._operation, members)}
+        if not self._are_events_counted and fault.kind != "write-conflict":
+            self._are_events_counted = True
+            for i, error in errors.items():
+                self._events.count(members[i].table, error)
         if group == "transaction" and (len(members) > 1 or fault.kind == "conflict"):
-            raise canceled(len(members), {at: cancellation_reason(_failure(error)) for at, error in errors.items()})
+            raise canceled(len(members), {i: cancellation_reason(_as_failure(error)) for i, error in errors.items()})
+        # A batch fails as a whole only if no member is left. BatchExecuteStatement always reports each statement.
         if group != "batch" or (len(errors) == len(members) and operation != "BatchExecuteStatement"):
             raise errors[0]
-        response = await self._execute(batches.only(operation, body, lambda at: at not in errors), context)
+        response = await self._execute(batches.only(operation, body, lambda i: i not in errors), context)
         if operation == "BatchExecuteStatement":
             return batches.with_failed_statements(response, members, errors)
         return batches.with_unprocessed(operation, response, batches.only(operation, body, errors.__contains__))
 
 
 async def _tables_exist(context: RequestContext, members: list[RequestMember]) -> bool:
+    """Return whether all of the members' tables exist, refreshing the catalog if one is unknown."""
     names = {member.table for member in members if member.table}
     if not all(map(context.catalog.find, names)):
         await context.catalog.refresh()
@@ -137,12 +150,14 @@ async def _tables_exist(context: RequestContext, members: list[RequestMember]) -
 
 
 def _request_error(fault: Fault, operation: str) -> ApiError:
+    """Return the error with which the fault fails a whole request."""
     if fault.kind != "throttle":
         return internal() if fault.kind == "internal-error" else expired_iterator()
     return limit_exceeded("Rate exceeded") if operation == "GetRecords" else control_plane_throttled()
 
 
 def _member_error(fault: Fault, member: RequestMember, context: RequestContext) -> ApiError:
+    """Return the conflict or throttling error with which the fault fails one member."""
     if fault.kind == "conflict":
         return transaction_conflict()
     if fault.kind == "write-conflict":
@@ -155,6 +170,6 @@ def _member_error(fault: Fault, member: RequestMember, context: RequestContext) 
     return ThrottledError(Throttle(table.name, "Write" if member.writes else "Read", cause, on_demand, index))
 
 
-def _failure(error: ApiError) -> storage_pb2.Failure:
-    """The error of one action of a transaction."""
+def _as_failure(error: ApiError) -> storage_pb2.Failure:
+    """Convert the error of a transaction's action to the form in which a storage node would report it."""
     return throttle_failure(error) if isinstance(error, ThrottledError) else failure_of(error)

@@ -1,8 +1,12 @@
 """Makes a read of a global or vector index wait for the writes that this router has answered.
 
-A write only records its partition. The first index read after it asks the leaders of those partitions to reply once the
-index has everything they have committed; concurrent reads share that round. The read then goes to the leader of the
-index partition, because a follower may not have applied the rows yet. When the time is over, any replica answers.
+Indexes are updated asynchronously, so without this a client could miss its own write. An index is stored as a table of
+its own, whose `index_of` is the id of the base table.
+
+A write only records its partition. The first index read after it starts a *round*: it asks the leaders of those
+partitions to reply once the index has everything they have committed. Concurrent reads share that round. The read then
+goes to the leader of the index partition, because a follower may not have applied the rows yet. After
+`index_wait_seconds` the read goes ahead regardless, and any replica answers.
 """
 
 from __future__ import annotations
@@ -23,11 +27,11 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.router.journal_calls import JournalCalls
 
-FRESH_SECONDS: Final = 60.0
+WRITES_KEPT_S: Final = 60.0
 """A table's writes are forgotten this long after the last one, so that a stuck index does not delay reads for ever."""
-RETRY_SECONDS: Final = 0.02
+RETRY_INTERVAL_S: Final = 0.02
 DEADLINES_MAX: Final = 10_000
-"""How many requests are remembered as having waited, at least."""
+"""The size of each of the two generations of requests that are remembered as having waited."""
 
 
 @dataclass(slots=True, eq=False)
@@ -41,27 +45,32 @@ class _WaitingRead:
 
 
 @dataclass(slots=True, eq=False)
-class _Index:
-    """The index has the table's first `confirmed` writes."""
+class _IndexProgress:
+    """How far one index is known to have caught up: it has the table's first `confirmed` writes."""
 
     confirmed: int = 0
     reads: dict[_WaitingRead, asyncio.TimerHandle] = field(default_factory=dict)
+    """The waiting reads, each with the timer that ends its wait."""
 
 
 @dataclass(slots=True)
-class _Writes:
+class _AnsweredWrites:
     """The writes to one table, numbered in the order of their answers."""
 
     count: int = 0
-    fresh_until: float = 0.0
+    expires_at: float = 0.0
     last: dict[bytes, int] = field(default_factory=dict)
     """The number of each partition's last write, by the partition's lowest key. After a split that key leads to the
     left child, which waits for all of its parent's writes."""
-    indexes: dict[int, _Index] = field(default_factory=dict)
+    indexes: dict[int, _IndexProgress] = field(default_factory=dict)
+    """By the id of the index's own table."""
 
 
 class IndexWaitingExecutor(Executor):
-    """The router's executor. Every operation's writes and index reads pass through `submit`."""
+    """The router's executor, which adds index waits and the journals of strong tables to `Executor`.
+
+    Every operation's writes and index reads pass through `submit`.
+    """
 
     def __init__(self, transport: Transport, catalog: CatalogView, clock: Clock, settings: RouterSettings) -> None:
         # A node is silent only while it owes a reply, so it must be noticed before its requests time out.
@@ -73,7 +82,11 @@ class IndexWaitingExecutor(Executor):
         self._journals = JournalCalls(transport, clock, settings, partial(Executor.submit, self))
 
     def submit(self, call: Call, done: Done) -> None:
-        """As `Executor.submit`; a read of a global index may be held back first, and a journal takes part."""
+        """Start a call as `Executor.submit` does, with three additions.
+
+        A write to a table with indexes is recorded when it is answered. A read of an index may be held back. The writes
+        and consistent reads of a strong table go through its journal, which orders them across regions.
+        """
         table = call.table
         if table.global_indexes or table.vector_indexes:
             if self.index_waits.wait_seconds and BY_TYPE[type(call.operation)].writes_items:
@@ -85,7 +98,7 @@ class IndexWaitingExecutor(Executor):
         Executor.submit(self, call, done)
 
     def abandon(self) -> None:
-        """As `Executor.abandon`, including the reads that wait."""
+        """Abandon all calls as `Executor.abandon` does, including those that wait for an index or a journal."""
         super().abandon()
         self.index_waits.release_all()
         self._journals.close()
@@ -99,16 +112,17 @@ class IndexReadGate:
         self.wait_seconds = settings.index_wait_seconds
         self._executor = executor
         self._clock = clock
-        self._poll_ms = max(1, int(settings.silent_node_seconds * 1000 / 4))  # an older node would seem dead
-        self._writes: dict[int, _Writes] = {}
+        # How long a leader may hold a poll. An older node that held it for much longer would seem dead.
+        self._poll_ms = max(1, int(settings.silent_node_seconds * 1000 / 4))
+        self._writes: dict[int, _AnsweredWrites] = {}  # by table id
         self._prune_at = 0.0
-        self._rounds: dict[_Index, asyncio.Task[None]] = {}
-        # By request id: a Scan or SELECT makes several calls and waits once.
+        self._rounds: dict[_IndexProgress, asyncio.Task[None]] = {}
+        # The requests that have waited, by id: a Scan or SELECT makes several calls and waits only once.
         self._deadlines: dict[str, float] = {}
         self._older_deadlines: dict[str, float] = {}
 
     def release_all(self) -> None:
-        """End all waits."""
+        """End all waits, as if they had timed out."""
         for index, task in list(self._rounds.items()):
             task.cancel()
             for read in list(index.reads):
@@ -125,29 +139,30 @@ class IndexReadGate:
             else:
                 writes = self._writes.get(table) or self._track(table, now)
                 writes.last[partition.low] = writes.count = writes.count + 1
-                writes.fresh_until = now + FRESH_SECONDS
+                writes.expires_at = now + WRITES_KEPT_S
         done(result)
 
-    def _track(self, table: int, now: float) -> _Writes:
+    def _track(self, table: int, now: float) -> _AnsweredWrites:
+        """Start to record a table's writes, and now and then forget the tables whose writes have expired."""
         if now >= self._prune_at:
-            self._prune_at = now + FRESH_SECONDS
-            self._writes = {id_: writes for id_, writes in self._writes.items() if writes.fresh_until > now}
-        return self._writes.setdefault(table, _Writes())
+            self._prune_at = now + WRITES_KEPT_S
+            self._writes = {id_: writes for id_, writes in self._writes.items() if writes.expires_at > now}
+        return self._writes.setdefault(table, _AnsweredWrites())
 
     def holds_back(self, call: Call, done: Done) -> bool:
-        """Whether the call to an index has to wait."""
+        """Take over a call to an index if it has to wait, and return whether it does. The gate submits it later."""
         table, now = call.table, self._clock.boottime()
         if type(call.operation) is not storage_pb2.Query or table.index_of not in self._writes:
             return False
         writes = self._writes[table.index_of]
-        if writes.fresh_until <= now:
+        if writes.expires_at <= now:
             del self._writes[table.index_of]
             return False
-        index = writes.indexes.get(table.id) or writes.indexes.setdefault(table.id, _Index())
-        earlier = self._deadlines.get(call.request_id) or self._older_deadlines.get(call.request_id)
-        deadline = earlier or now + self.wait_seconds
-        if earlier or index.confirmed == writes.count:
-            call.prefer_leader(deadline if deadline > now else 0)
+        index = writes.indexes.get(table.id) or writes.indexes.setdefault(table.id, _IndexProgress())
+        earlier_deadline = self._deadlines.get(call.request_id) or self._older_deadlines.get(call.request_id)
+        deadline = earlier_deadline or now + self.wait_seconds
+        if earlier_deadline or index.confirmed == writes.count:
+            call.prefer_leader(deadline if deadline > now else 0)  # 0 lets any replica answer
             return False
         read = _WaitingRead(call, done, writes.count, deadline)
         loop = asyncio.get_running_loop()
@@ -156,7 +171,8 @@ class IndexReadGate:
             self._rounds[index] = loop.create_task(self._run_rounds(table, writes, index))
         return True
 
-    def _release(self, index: _Index, read: _WaitingRead, outcome: str) -> None:
+    def _release(self, index: _IndexProgress, read: _WaitingRead, outcome: str) -> None:
+        """End a read's wait, count the outcome, and submit its call."""
         index.reads.pop(read).cancel()
         self.outcomes[outcome] += 1
         if len(self._deadlines) >= DEADLINES_MAX:
@@ -166,14 +182,15 @@ class IndexReadGate:
         read.call.prefer_leader(read.deadline if outcome == "caught_up" else 0)
         Executor.submit(self._executor, read.call, read.done)  # past the gate
 
-    async def _run_rounds(self, rows: Table, writes: _Writes, index: _Index) -> None:
-        """Confirm writes while reads wait for them. `rows` is the index's own table."""
+    async def _run_rounds(self, index_table: Table, writes: _AnsweredWrites, index: _IndexProgress) -> None:
+        """Run rounds while reads wait. Each confirms the writes that were answered before it began."""
         try:
             while index.reads:
                 count = writes.count
+                # The partitions with unconfirmed writes, by lowest key, and the log position that each must reach.
                 behind = {low: 0 for low, number in writes.last.items() if number > index.confirmed}
                 while behind and index.reads:
-                    behind = await self._poll(rows, behind)
+                    behind = await self._poll(index_table, behind)
                 if not behind:
                     index.confirmed = count
                     for read in [read for read in index.reads if read.writes <= count]:
@@ -181,22 +198,24 @@ class IndexReadGate:
         finally:
             del self._rounds[index]
 
-    async def _poll(self, rows: Table, positions: dict[bytes, int]) -> dict[bytes, int]:
-        """Ask each partition to wait for its log position (0: the current one). Returns those that are still ahead of
-        the index."""
-        table = self._executor.topology.live_table(rows.index_of)
+    async def _poll(self, index_table: Table, positions: dict[bytes, int]) -> dict[bytes, int]:
+        """Ask each partition to wait until the index has its log up to a position (0: the current one).
+
+        Return the partitions that are still ahead of the index, or did not answer, with the positions to ask for next.
+        """
+        table = self._executor.topology.live_table(index_table.index_of)
         if table is None:
             return {}
-        wait = partial(storage_pb2.IndexWait, index_table=rows.id, wait_ms=self._poll_ms)
+        wait = partial(storage_pb2.IndexWait, index_table=index_table.id, wait_ms=self._poll_ms)
         calls = [
             Call(table, low, storage_pb2.Statistics(index_wait=wait(position=at))) for low, at in positions.items()
         ]
-        behind, failed = {}, False
+        behind, has_failed = {}, False
         for low, result in zip(positions, await self._executor.call_all(calls), strict=True):
             if isinstance(result, ApiError):
-                behind[low], failed = positions[low], True
+                behind[low], has_failed = positions[low], True
             elif result.statistics.index_lacks:
                 behind[low] = result.statistics.index_lacks
-        if failed:
-            await asyncio.sleep(RETRY_SECONDS)
+        if has_failed:
+            await asyncio.sleep(RETRY_INTERVAL_S)
         return behind

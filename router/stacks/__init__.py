@@ -1,1 +1,11 @@
-"""Stacks: their state, the plans of their changes, and the execution of those."""
+"""Plans, deploys and stores CloudFormation stacks.
+
+Invariants:
+
+- Providers, one for each type of resource, only name requests. `calls.py` makes them with the caller's permissions.
+- A stack is one row, saved by compare-and-set before each request, so only one router runs an operation on it.
+- Old tables are deleted only after everything else has succeeded, so a rollback loses no items.
+- Nobody resumes an interrupted operation. The next one plans from the stack's records.
+
+Read `model.py` first, then `planning.py` and `deployment.py`.
+"""

@@ -1,6 +1,12 @@
-"""What a template changes in a stack, by AWS's rules. Pure.
+"""Computes what a CloudFormation template changes in a stack, by AWS's rules. Pure.
 
-A plan and its execution decide alike. The plan only has predictions where the execution has the new resources' values.
+The CloudFormation API calls `make_plan` to preview and check the changes, and `deployment` then makes them. Both call
+`decide` for each resource, so they decide alike. The plan only has predictions where the execution has the new
+resources' values.
+
+A resource has a *logical id*, its name in the template, and a *physical id*, such as a table's name. Its *definition*
+is the canonical form of its properties. A `Site` is the cluster at one moment. The ids of new resources derive from
+`seed`, so that the plan and its execution agree on them.
 """
 
 from __future__ import annotations
@@ -46,10 +52,15 @@ PROVIDERS: Final[dict[str, Provider]] = {
 }
 SETTLED: Final = ("CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE")
 _SHOWN_AS: Final = {"Scaling": "AutoScalingSettings"}
+"""The keys of a definition that a change set shows under another name."""
 
 
 class Decision(NamedTuple):
-    """The `resource` as it is to be recorded. `old` is what it was, and None if it is new or was missing."""
+    """What becomes of one resource of the template.
+
+    `resource` is the record to store. `old` is what it was, or None if it is new or was missing. `is_new` says that a
+    physical resource must be created, which with an `old` one is a replacement.
+    """
 
     resource: StackResource
     old: StackResource | None
@@ -59,11 +70,14 @@ class Decision(NamedTuple):
 def decide(
     stack: Stack, template: StackTemplate, logical_id: str, deployed: Deployed, seed: str, site: Site
 ) -> Decision:
-    """What becomes of one resource of the template. Raises PropertyError and TemplateError."""
+    """Decide whether to create, update or replace one resource. Raises PropertyError and TemplateError.
+
+    `deployed` supplies the values of the resources to which it refers.
+    """
     declared, current = template.resources[logical_id], stack.resources.get(logical_id)
     provider = PROVIDERS[declared.type]
     if current is not None and current.type != declared.type:
-        raise _new_type(logical_id)
+        raise _type_change_error(logical_id)
     definition = provider.define(template.properties(logical_id, deployed), site)
     policies = {"deletion_policy": declared.deletion_policy, "replace_policy": declared.update_replace_policy}
     old = current if current is not None and provider.exists(current, site) else None
@@ -80,7 +94,7 @@ def decide(
 
 
 def redefined(resource: StackResource, definition: Definition) -> StackResource:
-    """The record of a resource that is about to get this definition."""
+    """Return the record of a resource that is about to get this definition. Its present one is kept in `earlier`."""
     earlier = resource.earlier
     if definition != resource.definition and resource.definition not in earlier:
         earlier = [*earlier, resource.definition]
@@ -88,28 +102,32 @@ def redefined(resource: StackResource, definition: Definition) -> StackResource:
 
 
 def is_same(one: StackResource, other: StackResource) -> bool:
-    """Whether two records mean one physical resource."""
+    """Return whether two records mean one physical resource."""
     return (one.type, one.physical_id, one.fixed_id) == (other.type, other.physical_id, other.fixed_id)
 
 
 def values_of(resources: Mapping[str, StackResource], site: Site) -> Deployed:
-    """The values of Ref and Fn::GetAtt."""
+    """Return the function that resolves Ref and Fn::GetAtt for these resources."""
     return lambda logical_id, name: PROVIDERS[(each := resources[logical_id]).type].attribute(each, name, site)
 
 
 def outputs_of(template: StackTemplate, deployed: Deployed) -> list[StackOutput]:
-    """The outputs whose values are known."""
+    """Return the template's outputs whose values are known."""
     return [StackOutput(*each) for each in template.outputs(deployed)[0]]
 
 
 def make_plan(
     stack: Stack, wanted: StackInput, template: StackTemplate, seed: str, site: Site, others: list[Stack]
 ) -> tuple[StackPlan, list[TableLoss]]:
-    """The plan, and the tables and replicas that it deletes. `others` are the other stacks. Raises TemplateError."""
+    """Return the plan, and the tables and replicas that it deletes. Raises TemplateError.
+
+    `others` are the other stacks, against which exports are checked. A resource that cannot be deployed does not raise:
+    its change has the `error`.
+    """
     planner = _Planner(stack, template, seed, site)
     for logical_id in template.resources:
         planner.add(logical_id)
-    planner.remove_others()
+    planner.remove_obsolete()
     plan = planner.plan
     plan.warnings += template.warnings
     if not any(change.error for change in plan.changes):
@@ -120,15 +138,16 @@ def make_plan(
             raise TemplateError(reason, ("Outputs",))
         is_same_input = replace(wanted, capabilities=[]) == replace(stack.input, capabilities=[], former=[])
         plan.is_empty = not plan.changes and stack.status in SETTLED and is_same_input and outputs == stack.outputs
+    # Mask the values of NoEcho parameters in every text that the caller will see.
     plan.warnings = [wanted.hide(each) for each in plan.warnings]
     for change in plan.changes:
         change.error = stack.input.hide(wanted.hide(change.error))
         change.physical_id = stack.input.hide_in_value(wanted.hide_in_value(change.physical_id))
-    return plan, planner.doomed
+    return plan, planner.losses
 
 
 def export_conflict(stack: Stack, outputs: list[StackOutput], others: list[Stack]) -> str:
-    """Why the stack cannot have these outputs, or ""."""
+    """Return why the stack cannot have these outputs, given the other stacks' exports and imports, or ""."""
     wanted = {each.export: each.value for each in outputs if each.export}
     changed = {each.export for each in stack.outputs if each.export and wanted.get(each.export) != each.value}
     for other in others:
@@ -141,10 +160,10 @@ def export_conflict(stack: Stack, outputs: list[StackOutput], others: list[Stack
 
 
 def obsolete(stack: Stack, template: StackTemplate | None = None) -> list[tuple[StackResource, bool]]:
-    """The resources to delete if only the template's stay, and whether each is retained. Tables come last.
+    """Return the resources to remove if only the template's stay, each with whether it is retained. Tables come last.
 
-    What an unfinished replacement has left is also retained by today's UpdateReplacePolicy, or by its own
-    DeletionPolicy if its logical id goes.
+    Without a template that is all of them. What an unfinished replacement has left is also retained by today's
+    UpdateReplacePolicy, or by its own DeletionPolicy if its logical id goes.
     """
     kept = {name: each.update_replace_policy for name, each in template.resources.items()} if template else {}
     replaced = [
@@ -158,38 +177,43 @@ def obsolete(stack: Stack, template: StackTemplate | None = None) -> list[tuple[
 
 
 class _Planner:
+    """Builds one plan, from the template's resources in their order and then the obsolete ones."""
+
     def __init__(self, stack: Stack, template: StackTemplate, seed: str, site: Site) -> None:
         self._stack, self._template, self._seed, self._site = stack, template, seed, site
         self.plan = StackPlan(skipped={each.logical_id: each.type for each in template.skipped})
-        self.resources: dict[str, StackResource] = {}
-        self.doomed: list[TableLoss] = []
+        self.resources: dict[str, StackResource] = {}  # the predicted records, by logical id
+        self.losses: list[TableLoss] = []
 
     def add(self, logical_id: str) -> None:
+        """Add the change for one of the template's resources to the plan, unless it stays as it is."""
         declared, current = self._template.resources[logical_id], self._stack.resources.get(logical_id)
         if any(each not in self.resources for each in declared.depends_on):
-            return  # an error above says why
+            return  # a resource that it depends on has failed, and that change has the error
         change = ResourceChange("Modify" if current else "Add", logical_id, declared.type)
         change.physical_id = current.physical_id if current else ""
         try:
-            if not self._fill(change, current):
+            if not self._describe_change(change, current):
                 return
         except (PropertyError, ApiError) as error:
             inside = error.path if isinstance(error, PropertyError) else ()
             change.error, change.path = error.message, ("Resources", logical_id, "Properties", *inside)
         self.plan.changes.append(change)
 
-    def remove_others(self) -> None:
+    def remove_obsolete(self) -> None:
+        """Add a Remove change for each resource that the template no longer has."""
         for resource, retains in obsolete(self._stack, self._template):
             if any(is_same(resource, each) for each in self.resources.values()) and resource in self._stack.replaced:
-                continue
+                continue  # the template takes this replaced resource back
             change = ResourceChange("Remove", resource.logical_id, resource.type, resource.physical_id)
             if self.plan.skipped.get(resource.logical_id, resource.type) != resource.type:
-                change.error, change.path = _new_type(resource.logical_id).message, ("Resources", resource.logical_id)
-            self._drop(change, resource, retains=retains)
+                change.error = _type_change_error(resource.logical_id).message
+                change.path = ("Resources", resource.logical_id)
+            self._plan_removal(change, resource, retains=retains)
             self.plan.changes.append(change)
 
-    def _fill(self, change: ResourceChange, current: StackResource | None) -> bool:
-        """False if nothing changes."""
+    def _describe_change(self, change: ResourceChange, current: StackResource | None) -> bool:
+        """Fill in `change` and check the resource. Return False if nothing changes."""
         deployed, name = values_of(self.resources, self._site), change.logical_id
         resource, old, is_new = decide(self._stack, self._template, name, deployed, self._seed, self._site)
         if old is None:
@@ -200,18 +224,19 @@ class _Planner:
             change.properties = list(_differences(old, resource))
             if not is_same(old, resource):
                 change.replaces = True
-                self._drop(change, old, retains=resource.replace_policy != "Delete")
+                self._plan_removal(change, old, retains=resource.replace_policy != "Delete")
             elif resource.type in TABLE_TYPES:
                 check_new_replicas(old, resource.definition, self._site)
                 check_new_indexes(old, resource.definition, self._site)
         if not resource.is_settled:
             self._check_name(resource)
             self.plan.warnings += [f"{name}: {each}" for each in PROVIDERS[resource.type].check(resource, self._site)]
-        self._lose(change, losses_by_update(resource, self._site))
+        self._add_losses(change, losses_by_update(resource, self._site))
         self.resources[name] = resource
         return resource != current or bool(change.deleted_regions)
 
     def _check_name(self, table: StackResource) -> None:
+        """Raise PropertyError if another table of this stack has, or will have, the same name."""
         if table.type not in TABLE_TYPES:
             return
         namesakes = (each for each in self._stack.resources.values() if each.physical_id == table.physical_id)
@@ -223,7 +248,8 @@ class _Planner:
                 taken = f"{table.physical_id} already exists in stack as {other.logical_id}."
                 raise PropertyError(f"{taken} {advice} another TableName.", "TableName")
 
-    def _drop(self, change: ResourceChange, resource: StackResource, *, retains: bool) -> None:
+    def _plan_removal(self, change: ResourceChange, resource: StackResource, *, retains: bool) -> None:
+        """Record what removing the resource loses. A retained or protected table loses nothing."""
         change.retains = retains
         if retains:
             return
@@ -232,15 +258,16 @@ class _Planner:
                 f"{change.logical_id}: {table.name} is protected against deletion, so it stays, outside the stack."
             )
         else:
-            self._lose(change, losses_by_deletion(resource, self._site))
+            self._add_losses(change, losses_by_deletion(resource, self._site))
 
-    def _lose(self, change: ResourceChange, losses: list[TableLoss]) -> None:
+    def _add_losses(self, change: ResourceChange, losses: list[TableLoss]) -> None:
         change.deletes_table |= any(each.is_whole for each in losses)
         change.deleted_regions += [region for each in losses for region in each.regions]
-        self.doomed += losses
+        self.losses += losses
 
 
 def _differences(old: StackResource, new: StackResource) -> Iterator[str]:
+    """Yield the names of the properties and policies that change, counting definitions still partly in effect."""
     for name in sorted({*old.definition, *new.definition, *(key for each in old.earlier for key in each)}):
         if any(each.get(name) != new.definition.get(name) for each in (old.definition, *old.earlier)):
             yield _SHOWN_AS.get(name, name)
@@ -250,7 +277,7 @@ def _differences(old: StackResource, new: StackResource) -> Iterator[str]:
         yield "UpdateReplacePolicy"
 
 
-def _new_type(logical_id: str) -> PropertyError:
+def _type_change_error(logical_id: str) -> PropertyError:
     return PropertyError(
         "Update of resource type is not permitted. "
         f"The new template modifies resource type of the following resources: [{logical_id}]"

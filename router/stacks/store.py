@@ -1,7 +1,11 @@
-"""The internal table of stacks and change sets, which keeps templates out of the catalog.
+"""Stores CloudFormation stacks and their change sets in an internal table, which keeps templates out of the catalog.
+
+The CloudFormation API and running stack operations use it. Rows are compressed JSON, in groups: "stacks" by name,
+"deleted" by time, and one group of change sets for each stack id.
 
 A stack is one row that is replaced by compare-and-set. So a step is recorded only by the router that still runs the
-operation, and a router that was taken for dead stops at its next step.
+operation, and a router that was taken for dead stops at its next step. The row is also the operation's lease: a reader
+that finds a busy stack unsaved for `LEASE_S` marks the operation as interrupted.
 """
 
 from __future__ import annotations
@@ -24,11 +28,11 @@ from trizone.router.stacks.model import LEASE_S, ChangeSet, Stack
 STACKS_MAX: Final = 500
 DELETED_KEPT: Final = 100
 CHANGE_SETS_KEPT: Final = 20
-"""Of each stack. A new one drops the oldest, since every deployment without changes leaves one behind."""
+"""The limit for each stack. A new one drops the oldest, since every deployment without changes leaves one behind."""
 ROW_BYTES_MAX: Final = 400_000
-"""Compressed; within the size of an item."""
+"""The limit on a compressed row, which keeps it within the size of an item."""
 GROWING_SHARE: Final = 0.85
-"""Of a row, while a deployment adds to it. The rest lets every stored stack be rolled back and deleted."""
+"""The share of that limit that a deployment may fill. The rest lets every stored stack be rolled back and deleted."""
 PAGE_ROWS: Final = 25
 
 _STACK: Final = "stack "
@@ -38,45 +42,47 @@ _Row = TypeVar("_Row", Stack, ChangeSet)
 
 
 class StackStore:
-    """All methods raise ApiError."""
+    """Reads and writes the rows as one writer. All methods raise ApiError."""
 
     def __init__(self, context: RequestContext) -> None:
         self._context = context
         self._stacks, self._deleted = self._rows("stacks"), self._rows("deleted")
-        self._writer, self._count = context.random.bytes(8).hex(), 0
+        # A revision is this store's random writer id, followed by the count of its saves.
+        self._writer, self._save_count = context.random.bytes(8).hex(), 0
 
     async def get(self, name: str) -> Stack | None:
-        """The stack of this name, unless it was deleted."""
+        """Return the stack of this name, or None if there is none or it was deleted."""
         item = await self._stacks.get(_STACK + name) if await self._stacks.has_table() else None
-        return await self._alive(_decode(item, Stack)) if item else None
+        return await self._interrupt_if_expired(_decode(item, Stack)) if item else None
 
     async def all(self) -> list[Stack]:
-        """The stacks that are not deleted, by name. To save memory, they lack their templates, resources and events."""
+        """Return the undeleted stacks, by name. To save memory, they lack templates, resources and events."""
         found = []
         async for item in _items(self._stacks, _STACK, 2 * STACKS_MAX):
-            stack = await self._alive(_decode(item, Stack))
+            stack = await self._interrupt_if_expired(_decode(item, Stack))
             stack.input.template, stack.resources, stack.replaced, stack.events = "", {}, [], []
             found.append(stack)
         return found[::-1]
 
     async def deleted(self) -> list[Stack]:
-        """The most recently deleted stacks, newest first."""
+        """Return the most recently deleted stacks, newest first."""
         return await self._list(self._deleted, _STACK, Stack, DELETED_KEPT)
 
     async def prepare_new(self) -> None:
-        """Make the table, and check that there is room for another stack."""
+        """Create the internal table if needed, and check that there is room for another stack."""
         await self._stacks.create_table(Feature.STACKS)
         if sum([1 async for _ in _items(self._stacks, _STACK, STACKS_MAX)]) >= STACKS_MAX:
             raise limit_exceeded(f"A region may have {STACKS_MAX} stacks; delete one first.")
 
     async def save(self, stack: Stack) -> bool:
-        """False if somebody else has saved the stack since it was read.
+        """Store the stack and renew its lease. Return False if somebody else has saved it since it was read.
 
-        A revision is a writer and a count, so a save of unknown outcome neither blocks nor overtakes the next.
+        The stored revision must be the one that was read, or one of this writer's up to the new one. So a save of
+        unknown outcome neither blocks the next, nor overwrites it by arriving late.
         """
-        self._count += 1
-        stack.saved, revision = self._context.clock.wall(), f"{self._writer}{self._count:012}"
-        fields: Item = {"revision": {"S": revision}, **_fit(stack, revision)}
+        self._save_count += 1
+        stack.saved, revision = self._context.clock.wall(), f"{self._writer}{self._save_count:012}"
+        fields: Item = {"revision": {"S": revision}, **_encode_to_fit(stack, revision)}
         values: Item = {":known": {"S": stack.revision}, ":own": {"S": self._writer}, ":new": {"S": revision}}
         condition = "revision = :known OR revision BETWEEN :own AND :new"
         condition += "" if stack.revision else " OR attribute_not_exists(revision)"
@@ -87,34 +93,37 @@ class StackStore:
     async def retire(self, stack: Stack) -> None:
         """Free the name of a stack that has no resources left. It can still be described by its ARN."""
         await self.drop_change_sets(stack, await self.change_sets(stack))
-        remains = msgspec.structs.replace(stack, input=msgspec.structs.replace(stack.input, template=""))
-        await self._deleted.put(f"{_STACK}{stack.updated:017.3f} {stack.id}", _fit(remains, remains.revision))
+        retained = msgspec.structs.replace(stack, input=msgspec.structs.replace(stack.input, template=""))
+        name = f"{_STACK}{stack.updated:017.3f} {stack.id}"  # sorts by time
+        await self._deleted.put(name, _encode_to_fit(retained, retained.revision))
         await self._stacks.delete(_STACK + stack.name, "begins_with(revision, :own)", {":own": {"S": self._writer}})
         rows = await self._deleted.last(2 * DELETED_KEPT, _STACK)
         await self._deleted.delete_all(row["name"]["S"] for row in rows[DELETED_KEPT:])
 
     async def change_sets(self, stack: Stack) -> list[ChangeSet]:
-        """Oldest first."""
+        """Return the stack's change sets, oldest first."""
         found = await self._list(self._rows(stack.id), _CHANGE_SET, ChangeSet, 10 * CHANGE_SETS_KEPT)
         return sorted(found, key=lambda each: each.created)
 
     async def change_set(self, stack: Stack, name: str) -> ChangeSet | None:
-        """The one with this name."""
+        """Return the stack's change set of this name, or None."""
         item = await self._rows(stack.id).get(_CHANGE_SET + name)
         return _decode(item, ChangeSet) if item else None
 
     async def add_change_set(self, stack: Stack, added: ChangeSet) -> bool:
-        """False if its name is taken."""
+        """Store a change set, after dropping the oldest to make room. Return False if its name is taken."""
         fields = _encode(added)
         await self.drop_change_sets(stack, (await self.change_sets(stack))[: 1 - CHANGE_SETS_KEPT])
         return await self._rows(stack.id).put(_CHANGE_SET + added.name, fields, "attribute_not_exists(body)")
 
     async def drop_change_sets(self, stack: Stack, dropped: list[ChangeSet]) -> None:
-        """Delete these change sets."""
         await self._rows(stack.id).delete_all(_CHANGE_SET + each.name for each in dropped)
 
-    async def _alive(self, stack: Stack) -> Stack:
-        """End an operation whose router has gone. If that cannot be stored now, the next operation stores it."""
+    async def _interrupt_if_expired(self, stack: Stack) -> Stack:
+        """Return the stack, after ending its operation if the lease has expired because its router has gone.
+
+        If that cannot be stored now, the next operation stores it.
+        """
         if stack.is_busy and abs((now := self._context.clock.wall()) - stack.saved) > LEASE_S:
             stack.interrupt(now)
             try:
@@ -132,7 +141,7 @@ class StackStore:
 
 
 def check_size(row: Stack | ChangeSet, share: float = 1.0) -> bytes:
-    """The compressed row. Raises ApiError if it needs more than this share of the limit."""
+    """Return the compressed row. Raises ApiError if it needs more than this share of `ROW_BYTES_MAX`."""
     packed = zlib.compress(msgspec.json.encode(row), 1)
     if len(packed) > share * ROW_BYTES_MAX:
         raise limit_exceeded("The stack is too large to be stored; split its template.")
@@ -140,7 +149,7 @@ def check_size(row: Stack | ChangeSet, share: float = 1.0) -> bytes:
 
 
 async def _items(rows: InternalRows, prefix: str, limit: int) -> AsyncIterator[Item]:
-    """In descending order, with few in memory."""
+    """Yield up to `limit` rows whose names have this prefix, in descending order, reading a page at a time."""
     before = ""
     for _ in range(0, limit, PAGE_ROWS) if await rows.has_table() else ():
         for item in (page := await rows.last(PAGE_ROWS, prefix, before))[:limit]:
@@ -151,8 +160,8 @@ async def _items(rows: InternalRows, prefix: str, limit: int) -> AsyncIterator[I
         before, limit = page[-1]["name"]["S"], limit - PAGE_ROWS
 
 
-def _fit(stack: Stack, revision: str) -> Item:
-    """The stack's fields. It loses its older events if it needs their room."""
+def _encode_to_fit(stack: Stack, revision: str) -> Item:
+    """Encode the stack with this revision, deleting its older events until it fits. Raises ApiError if it cannot."""
     share = GROWING_SHARE if stack.status in ("CREATE_IN_PROGRESS", "UPDATE_IN_PROGRESS") else 1.0
     while True:
         try:

@@ -1,8 +1,16 @@
-"""Runs one TransactWriteItems: sends its parts, and acts on what `requests` decides from their replies.
+"""Runs one write transaction, for TransactWriteItems or ExecuteTransaction.
+
+It sends the transaction's parts, and acts on what `requests` decides from their replies. The terms:
+
+- A *part* is the transaction's actions within one partition.
+- The *ledger* (`cluster.ledger`) is an internal table with a row for each client token or transaction. The row says
+  which request *claims* the token, and which attempt was committed. A token expires after 10 minutes.
+- An *attempt* is one run of two-phase commit, with a random id.
+- An *intent*, which storage nodes call a mark, is an attempt's lock on one item.
 
 If all items are in one partition, the coordinator claims the token in the ledger and sends a single request. Otherwise
-it runs two-phase commit. Every part marks its items; if all succeed, the commit is written to the ledger. The parts are
-notified only once that row is durable. If the coordinator dies, other processes resolve its marks
+it runs two-phase commit. Every part sets intents on its items; if all succeed, the commit is written to the ledger. The
+parts are notified only once that row is durable. If the coordinator dies, other processes resolve its intents
 (`cluster.settlement`).
 """
 
@@ -38,24 +46,27 @@ from trizone.router.transactions.requests import (
     single_round_outcome,
 )
 
-DECIDE_SECONDS_MAX = 30.0
-"""The deadline for committing a transaction."""
-FINISH_SECONDS_MAX = 20.0  # below one call's retry time, so that a call that timed out is not repeated
+DECIDE_TIMEOUT_S = 30.0
+"""How long after its start a transaction may still be committed, or be divided again after a split."""
+FINISH_TIMEOUT_S = 20.0  # below one call's retry time, so that a call that timed out is not repeated
 """How long a commit is resent to its parts before the client gets an unknown outcome."""
-FINISH_PAUSE_SECONDS = 0.1
-FREE_SECONDS = 1.0
-"""How long the client of a cancelled transaction waits for its items to be free."""
+FINISH_RETRY_INTERVAL_S = 0.1
+RELEASE_TIMEOUT_S = 1.0
+"""How long the client of a cancelled transaction waits for its intents or its claim to be released."""
 ATTEMPTS_MAX = 5
-JOIN_SECONDS = 5.0
+"""How often a transaction may be superseded in the ledger before it fails."""
+JOIN_TIMEOUT_S = 5.0
 """How long a call waits for another one with the same token."""
-JOIN_STEP_SECONDS = 0.05
-_NOT_DONE = ("TransactionCanceledException", "IdempotentParameterMismatchException", PROVISIONED_EXCEEDED, THROTTLING)
+JOIN_POLL_INTERVAL_S = 0.05
+_UNWRITTEN = ("TransactionCanceledException", "IdempotentParameterMismatchException", PROVISIONED_EXCEEDED, THROTTLING)
 """Errors after which nothing was written. After any other the outcome may be unknown."""
 
 
 class TransactionIdentity(msgspec.Struct, frozen=True):
-    """`transaction` is the 16-byte idempotency key, a hash of account and client token. Without a token it comes from
-    the request itself, and `token` is False. `payload` is a 16-byte hash of the request's content.
+    """What identifies a transaction across a client's retries.
+
+    `transaction` is the 16-byte idempotency key, a hash of account and client token. Without a token it comes from the
+    request itself, and `token` is False. `payload` is a 16-byte hash of the request's content.
     """
 
     transaction: bytes
@@ -74,18 +85,21 @@ class Coordinator:
         *,
         brief: bool = False,
     ) -> None:
-        self._brief = brief
+        self._brief = brief  # whether replies may omit index units and item collection metrics
         self._context = context
         self._executor = context.executor
         self._members = members
         self._items = [member.place for member in members]
         self._identity = identity
-        self._is_identified = identity.token
-        self._began = context.clock.boottime()
+        self._has_unique_key = identity.token  # otherwise the key is made unique before the first two-phase attempt
+        self._started_at = context.clock.boottime()
         self._superseded = 0  # attempts that were refused, or met an expired commit of another attempt
 
     async def run(self) -> Done | Replayed:
-        """Run the transaction. Raises ApiError: `TransactionCanceledException`, or a retryable error."""
+        """Run the transaction, and return `Done`, or `Replayed` if the same request was committed before.
+
+        Raises ApiError: `TransactionCanceledException`, a mismatch of the token, or a retryable error.
+        """
         parts = parts_of(self._members, self._executor.topology)
         return await (self._with_claim if len(parts) == 1 and self._identity.token else self._execute)(parts)
 
@@ -93,7 +107,7 @@ class Coordinator:
         """Make attempts until one has an outcome. A split may turn one part into several."""
         while self._superseded < ATTEMPTS_MAX:
             try:
-                outcome = await (self._at_once(parts[0]) if len(parts) == 1 else self._attempt(parts))
+                outcome = await (self._run_in_partition(parts[0]) if len(parts) == 1 else self._attempt(parts))
             except PartitionSplitError:
                 if not self._may_decide():
                     raise
@@ -106,7 +120,10 @@ class Coordinator:
     # --- one partition ---
 
     async def _with_claim(self, parts: Sequence[Part[TransactionAction]]) -> Done | Replayed:
-        """The ledger refuses other requests with this token; the partition recognizes a repetition of this one."""
+        """Claim the client token, and run the transaction. Release the claim if certainly nothing was written.
+
+        The ledger refuses other requests with this token; the partition recognizes a repetition of this one.
+        """
         table = await self._ledger_if_available()
         if table is None:
             return await self._execute(parts)
@@ -115,37 +132,41 @@ class Coordinator:
         try:
             return await self._execute(parts)
         except ApiError as error:
-            if error.type in _NOT_DONE:
-                await self._release(table)
+            if error.type in _UNWRITTEN:
+                await self._release_claim(table)
             raise
 
     async def _claim(self, table: Table) -> Replayed | None:
-        """Claim the token; `Replayed` if this request was committed in two phases before. Raises ApiError."""
+        """Claim the token. Return `Replayed` if this request was committed in two phases before. Raises ApiError."""
         transaction, payload = self._identity.transaction, self._identity.payload
         if await self._write_once(table, ledger.first_claim(transaction, payload, self._now_ms())) is None:
             return None
         while self._superseded < ATTEMPTS_MAX:
             row = await self._write_once(table, ledger.claim(transaction, payload, self._now_ms()))
-            if row is not None and not row.attempt and row.payload == payload:
+            if row is not None and not row.attempt and row.payload == payload:  # claimed by this same request: share it
                 row = await self._write_once(table, ledger.add_claims(transaction, payload, 1))
             if row is None:
                 return None
-            if (replayed := await self._after(table, row)) is not None:
+            if (replayed := await self._after_conflict(table, row)) is not None:
                 return replayed
         raise transaction_in_progress()
 
-    async def _release(self, table: Table) -> None:
+    async def _release_claim(self, table: Table) -> None:
         """Give the claim back. If that fails, the token stays bound to this request for its 10 minutes."""
         with contextlib.suppress(ApiError, TimeoutError):
-            async with asyncio.timeout(FREE_SECONDS):
+            async with asyncio.timeout(RELEASE_TIMEOUT_S):
                 await self._write_once(table, ledger.add_claims(self._identity.transaction, self._identity.payload, -1))
 
     async def _write_once(self, table: Table, write: storage_pb2.Put | storage_pb2.Update) -> Row | None:
-        """The conflicting ledger row, if any. The operation id keeps the executor's retries from counting twice."""
+        """Make a conditional write to the ledger. Return the row that failed its condition, or None on success.
+
+        The operation id keeps the executor's retries from counting twice.
+        """
         operation_id = int.from_bytes(self._context.random.bytes(8), "big") or 1
         return row_in_the_way(await self._executor.call(ledger_call(table, write, operation_id)))
 
-    async def _at_once(self, part: Part[TransactionAction]) -> Done | Replayed:
+    async def _run_in_partition(self, part: Part[TransactionAction]) -> Done | Replayed:
+        """Run a transaction of one part as a single atomic write, without intents. Raises ApiError."""
         operation = atomic_writes(
             actions=[member.action for member in part.members],
             transaction=self._identity.transaction if self._identity.token else b"",
@@ -164,33 +185,34 @@ class Coordinator:
     # --- two phases ---
 
     async def _attempt(self, parts: Sequence[Part[TransactionAction]]) -> Done | Replayed | None:
-        """One attempt; None when another one must be made. Raises ApiError."""
+        """Run two-phase commit once. Return None if another attempt must be made. Raises ApiError."""
         table = await find_ledger(self._context)
-        if not self._is_identified:
-            await self._identify()
+        if not self._has_unique_key:
+            await self._make_key_unique()
         attempt = self._context.random.bytes(16)
         keep_alive = KeepAlive(self._context, table, self._identity.transaction, attempt)
         try:
             prepared = await self._executor.call_all(self._prepares(parts, attempt))
         finally:
             keep_alive.stop()
-        first = single_round_outcome(self._members, prepared)
-        if isinstance(first, Done):
-            return first  # every part inherited the operation id, so none has set a mark
-        judged = first or judge(parts, prepared)
+        # An earlier try of this request may have run within one partition, which has split since.
+        earlier_outcome = single_round_outcome(self._members, prepared)
+        if isinstance(earlier_outcome, Done):
+            return earlier_outcome  # every part inherited the operation id, so none has set an intent
+        judged = earlier_outcome or judge(parts, prepared)
         if isinstance(judged, Done) and self._may_decide():
             row = await self._commit(table, attempt, judged.sizes)
-            if row is None or row.attempt == attempt:
+            if row is None or row.attempt == attempt:  # the latter: a resent commit has met its own row
                 await self._finish(attempt, self._items)
                 return judged
-            await self._take_marks_away(attempt)
-            return await self._after(table, row)
+            await self._abort(attempt)
+            return await self._after_conflict(table, row)
         # Only this coordinator could commit the attempt, so the abort needs no ledger write.
-        await self._take_marks_away(attempt)
-        return await self._without_commit(table, judged)
+        await self._abort(attempt)
+        return await self._after_abort(table, judged)
 
-    async def _without_commit(self, table: Table, judged: Judged) -> Replayed | None:
-        """The result after an aborted attempt; None means retry."""
+    async def _after_abort(self, table: Table, judged: Judged) -> Replayed | None:
+        """Return or raise the outcome of an aborted attempt; None means retry. A `Done` here came too late."""
         match judged:
             case Replayed():
                 return judged
@@ -198,13 +220,14 @@ class Coordinator:
                 return await self._join(table)
             case ApiError():
                 if self._identity.token and judged.type == "TransactionCanceledException":
-                    row = await self._look(table)  # its conditions may fail because it was already committed
+                    row = await self._read_row(table)  # its conditions may fail because it was already committed
                     if row is not None and (replayed := await self._replay(row)) is not None:
                         return replayed
                 raise judged
         raise unavailable("The transaction took too long; try again")
 
     def _prepares(self, parts: Sequence[Part[TransactionAction]], attempt: bytes) -> list[Call]:
+        """Build the calls of the first phase, one Prepare for each part."""
         identity, now_ms, single_round_id = self._identity, self._now_ms(), self._context.operation_id()
         calls = []
         for number, part in enumerate(parts):
@@ -218,7 +241,7 @@ class Coordinator:
         return calls
 
     def _may_decide(self) -> bool:
-        return self._context.clock.boottime() - self._began < DECIDE_SECONDS_MAX
+        return self._context.clock.boottime() - self._started_at < DECIDE_TIMEOUT_S
 
     async def _commit(self, table: Table, attempt: bytes, sizes: Sequence[int]) -> Row | None:
         """Write the commit to the ledger. Returns the conflicting row, or None on success. Raises ApiError if the
@@ -231,30 +254,35 @@ class Coordinator:
         return row_in_the_way(await self._executor.call(ledger_call(table, ledger.commit(*row))))
 
     async def _finish(self, attempt: bytes, items: Sequence[ItemLocation]) -> None:
-        """Send the commit to every part. Raises ApiError on a timeout."""
-        until = self._context.clock.boottime() + FINISH_SECONDS_MAX
+        """Send the commit to every part, again after any error. Raises ApiError after `FINISH_TIMEOUT_S`."""
+        until = self._context.clock.boottime() + FINISH_TIMEOUT_S
         while True:
             try:
                 await finish(self._executor, attempt, items, commit=True)
             except ApiError:
                 if self._context.clock.boottime() > until:
                     raise
-                await asyncio.sleep(FINISH_PAUSE_SECONDS)
+                await asyncio.sleep(FINISH_RETRY_INTERVAL_S)
             else:
                 return
 
-    async def _take_marks_away(self, attempt: bytes) -> None:
-        """Release the marks, so that the client's retry does not conflict with them. A slow part is left to transaction
-        recovery.
+    async def _abort(self, attempt: bytes) -> None:
+        """Release the attempt's intents, so that the client's retry does not conflict with them.
+
+        A slow part is left to transaction recovery.
         """
         with contextlib.suppress(ApiError, TimeoutError):
-            async with asyncio.timeout(FREE_SECONDS):
+            async with asyncio.timeout(RELEASE_TIMEOUT_S):
                 await finish(self._executor, attempt, self._items, commit=False)
 
     # --- attempts of others ---
 
-    async def _after(self, table: Table, row: Row) -> Replayed | None:
-        """The result after the ledger rejected the commit; None means retry. Raises ApiError."""
+    async def _after_conflict(self, table: Table, row: Row) -> Replayed | None:
+        """Handle the ledger row that stood in the way: return `Replayed` for this request's own commit, or None to
+        retry.
+
+        Raises ApiError, also if the token belongs to another request.
+        """
         if (replayed := await self._replay(row)) is not None:
             return replayed
         self._superseded += 1
@@ -265,16 +293,18 @@ class Coordinator:
 
     async def _join(self, table: Table) -> Replayed | None:
         """Wait briefly for the outcome of another attempt; None means retry. Raises ApiError."""
-        if self._context.clock.boottime() - self._began > JOIN_SECONDS:
+        if self._context.clock.boottime() - self._started_at > JOIN_TIMEOUT_S:
             raise transaction_in_progress()
         # Jitter lets one of several conflicting attempts retry first.
-        await asyncio.sleep(JOIN_STEP_SECONDS * (1 + self._context.random.below(1_000) / 1_000))
-        row = await self._look(table)
-        return None if row is None or not row.attempt else await self._after(table, row)
+        await asyncio.sleep(JOIN_POLL_INTERVAL_S * (1 + self._context.random.below(1_000) / 1_000))
+        row = await self._read_row(table)
+        return None if row is None or not row.attempt else await self._after_conflict(table, row)
 
     async def _replay(self, row: Row) -> Replayed | None:
-        """If this request was committed before, make sure that every part has applied it. Raises ApiError, also if the
-        token belongs to another request."""
+        """Return `Replayed` if the row is an unexpired commit of this request, after every part has applied it.
+
+        Raises ApiError, also if the token belongs to another request.
+        """
         now_ms = self._now_ms()
         if row.rejects(self._identity.payload, now_ms):
             raise token_mismatch()
@@ -283,21 +313,21 @@ class Coordinator:
         await self._finish(row.attempt, row.items)
         return Replayed(row.sizes)
 
-    async def _look(self, table: Table) -> Row | None:
+    async def _read_row(self, table: Table) -> Row | None:
         reply = await self._executor.call(ledger_call(table, ledger.look(self._identity.transaction)))
         return row_of(reply.item.item)
 
     # --- the ledger ---
 
-    async def _identify(self) -> None:
+    async def _make_key_unique(self) -> None:
         """Give a transaction without a token a key that no other call of the SDK has."""
         named = await with_unique_invocation(self._context)
         if named is not self._context:
             self._identity = msgspec.structs.replace(self._identity, transaction=bytes.fromhex(named.invocation_id))
-        self._is_identified = True
+        self._has_unique_key = True
 
     async def _ledger_if_available(self) -> Table | None:
-        """None while no ledger exists and no auto-admin can create it: one partition can do without."""
+        """Return the ledger, or None while none exists and no auto-admin can create it. One part needs none."""
         catalog = self._context.catalog
         if not catalog.watching:
             return catalog.topology.internal_table(ledger.PURPOSE)
@@ -311,5 +341,5 @@ class Coordinator:
 
 
 def _operation_id(attempt: bytes, number: int) -> int:
-    """The operation id for preparing one part of an attempt, whose bytes are random."""
+    """Derive the operation id for preparing one part from the attempt's random bytes. It is never 0."""
     return int.from_bytes(attempt[:8], "big") ^ number or 1

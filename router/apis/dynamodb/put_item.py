@@ -1,4 +1,8 @@
-"""PutItem: creates or replaces an item."""
+"""Implements PutItem, which creates or replaces an item.
+
+The gateway calls `plan` with a body that has passed the service model's checks. The plan is one call to the partition
+that owns the item's key. That partition's leader evaluates the condition, if there is one.
+"""
 
 from __future__ import annotations
 
@@ -27,20 +31,22 @@ from trizone.router.replies import write_body
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
-    """Validate and plan a PutItem request. Raises ApiError."""
+    """Validate a PutItem request and return its plan. Raises ApiError."""
     try:
         return _plan(body, context)
     except ApiError as error:
-        raise in_envelope(error) from None
+        raise in_envelope(error) from None  # DynamoDB prefixes some texts with "1 validation error detected"
 
 
 def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Run the checks that need no table, and then look the table up, so that their errors come first."""
     compiled = compile_request("PutItem", body)
     item = canonical_item(body["Item"])
     check_return_values(body)
     size = item_size(item)
 
     def for_table(table: Table) -> Plan:
+        """Check the item against the table's keys and indexes, and build the call that writes it."""
         if size > ITEM_SIZE_MAX:
             raise item_too_large()
         check_key_paths(compiled, table)
@@ -51,7 +57,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
         put: PlainPut | storage_pb2.Put
         condition, return_old = wire_condition(compiled, body), body.get("ReturnValues") == "ALL_OLD"
         if condition is None and not return_old:
-            put = PlainPut(key, dump(item), size)
+            put = PlainPut(key, dump(item), size)  # the common case needs no protobuf message
         else:
             put = storage_pb2.Put()
             put.key, put.item, put.size, put.return_old = key, dump(item), size, return_old
@@ -72,3 +78,4 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 
 SPEC = OperationSpec(plan, on_item, "data", one_item, weight=FEW_CALLS)
+"""Registers the operation: its planner, its permissions, its group, the item that it names, and its queueing weight."""
