@@ -1,4 +1,9 @@
-"""The cache's `Backend`: a router, called over HTTP as the cache's own user."""
+"""Implements the cache's `Backend`: a router, called over HTTP as the cache's own user.
+
+The cache for DAX clients sends its misses and writes here, as requests of DynamoDB's API. It also uses the router's
+routes for caches (`cluster.cache_routes`) to authorize its clients, and to store the lists of attribute names to which
+items in DAX's protocol refer by id.
+"""
 
 from __future__ import annotations
 
@@ -34,9 +39,9 @@ from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError, internal, unavaila
 DECISION_S: Final = 3.0
 """How long a router's decision is reused, and so how long a revoked permission lasts."""
 TIMEOUT_S: Final = 30.0
-"""A router gives up after 25 s."""
+"""The timeout of a call. It exceeds the 25 s after which a router gives up."""
 CALLS_MAX: Final = IDLE_MAX
-"""Concurrent calls of each route. Routes have separate queues, so that hits never wait for slow misses or writes."""
+"""The limit on concurrent calls to each path. Paths queue separately, so hits never wait for slow misses or writes."""
 ANSWER_BYTES_MAX: Final = 128 << 20
 """A batch has up to 16 MB of items, which take several times that as JSON."""
 _Answer = TypeVar("_Answer")
@@ -44,32 +49,38 @@ _log = logging.getLogger(__name__)
 
 
 class RouterBackend:
-    """`refusal_reason` says why the cache must not serve while routers have this `auth` mode, or returns ""."""
+    """The client of the router. Its calls raise ApiError, with a status of 500 or more if no router answers.
+
+    `refusal_reason(auth)` returns why the cache must not serve while routers have this auth mode, or "".
+    """
 
     enforces = True
-    """Only a router knows, and its mode can change with a restart. So `authorize` always decides."""
+    """Always true: only a router knows the auth mode, which can change with a restart, so `authorize` must decide."""
 
     def __init__(
         self, settings: CacheSettings, clock: Clock, refusal_reason: Callable[[str], str] = lambda _: ""
     ) -> None:
-        """Raises SettingsError."""
+        """Set up the client without connecting. Raises SettingsError."""
         key = SigningKey(settings.dax_access_key_id, settings.dax_secret_access_key, settings.region)
-        trusted = _trusted(settings.router_authorities)
+        trusted = _tls_context(settings.router_authorities)
         self._client = AwsClient(
             settings.router_endpoint, key if key.access_key else None, clock, trusted, ANSWER_BYTES_MAX
         )
         self._name, self._clock, self._refusal_reason = settings.dax_cluster_name, clock, refusal_reason
-        self._turns = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(CALLS_MAX))
-        self._open_until = self._silent_until = float("-inf")
-        self._logged_outage = False
+        self._slots_by_path = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(CALLS_MAX))
+        self._auth_off_until = self._outage_expected_until = float("-inf")
+        self._has_logged_outage = False
 
     def expect_outage(self, seconds: float) -> None:
-        """Do not log one for so long."""
-        self._silent_until = self._clock.boottime() + seconds
+        """Suppress the warning that no router answers for this many seconds, as while the routers start."""
+        self._outage_expected_until = self._clock.boottime() + seconds
 
     async def call(self, operation: str, request: dict[str, Any]) -> dict[str, Any]:
-        """One attempt."""
-        if operation == "DescribeTable":  # the API's asks every partition, and waits for silent leaders
+        """Send one request of DynamoDB's API, without retries, and return the response.
+
+        DescribeTable returns only the table's name, id and keys.
+        """
+        if operation == "DescribeTable":  # the real one asks every partition, and waits for silent leaders
             return dict(await self._ask(DescribeKeys(request["TableName"]), dict[str, Any]))
         headers = {"content-type": "application/x-amz-json-1.0", "x-amz-target": f"DynamoDB_20120810.{operation}"}
         try:
@@ -79,19 +90,23 @@ class RouterBackend:
         return self._decoded(await self._send("POST", "/", headers, body), dict[str, Any])
 
     async def store_list(self, list_id: int, names: list[str], /) -> None:
-        """Durable once it returns."""
+        """Store a list of attribute names under its id. It is durable once this returns."""
         await self._ask(StoreList(list_id, names), type(None))
 
     async def load_list(self, list_id: int, /) -> list[str] | None:
-        """None for an unknown id."""
+        """Return the attribute names that are stored under this id, or None."""
         names: list[str] | None = await self._ask(LoadList(list_id), list[str] | None)
         return names
 
     async def authorize(self, signature: Signature | None, action: str, address: str, secure: bool) -> float:
-        """Without a router's recent answer nothing is allowed, not even a hit."""
-        asked = self._clock.boottime()
-        if asked < self._open_until:
-            return self._open_until - asked
+        """Ask the router whether a client may do `action`, and return for how many seconds that holds.
+
+        Raises ApiError if it may not. Without a router's recent answer nothing is allowed, not even a hit. An answer
+        that auth is off holds for all clients.
+        """
+        asked_at = self._clock.boottime()
+        if asked_at < self._auth_off_until:
+            return self._auth_off_until - asked_at
         try:
             decision: AccessDecision = await self._ask(
                 Authorize(self._name, action, address, secure, *(signature or ())), AccessDecision
@@ -106,11 +121,14 @@ class RouterBackend:
         if decision.refusal is not None:
             raise ApiError(*decision.refusal)
         if decision.auth == "off":
-            self._open_until = asked + DECISION_S
+            self._auth_off_until = asked_at + DECISION_S
         return DECISION_S
 
     async def check(self) -> None:
-        """Raises SettingsError if the cache cannot work with this router, and ApiError if that is still unknown."""
+        """Check at the start that the router accepts the cache's user, and has a suitable auth mode.
+
+        Raises SettingsError if the cache cannot work with this router, and ApiError if that is still unknown.
+        """
         try:
             decision: AccessDecision = await self._ask(DescribeAuth(), AccessDecision)
         except ApiError as error:
@@ -127,29 +145,32 @@ class RouterBackend:
         """Close the idle connections."""
         self._client.close()
 
-    async def _ask(self, question: msgspec.Struct, kind: Any) -> Any:
-        body = await self._send("PUT", PATH + type(question).__name__, {}, msgspec.json.encode(question))
+    async def _ask(self, request: msgspec.Struct, kind: Any) -> Any:
+        """Send one of the requests in `cluster.cache_routes`, and decode the answer as `kind`."""
+        body = await self._send("PUT", PATH + type(request).__name__, {}, msgspec.json.encode(request))
         return self._decoded(body, kind)
 
     def _decoded(self, body: bytes, kind: type[_Answer]) -> _Answer:
+        """Decode a router's answer. A valid one ends an outage, and an invalid one counts as one."""
         try:
             answer = msgspec.json.decode(body, type=kind)
         except (msgspec.DecodeError, UnicodeDecodeError):
             raise self._outage(f"{self._client.url} does not answer as a Trizone router does") from None
-        if self._logged_outage:
-            self._logged_outage = False
+        if self._has_logged_outage:
+            self._has_logged_outage = False
             _log.info("the router answers now")
         return answer
 
     def _outage(self, cause: str) -> ApiError:
-        if not self._logged_outage and self._clock.boottime() >= self._silent_until:
-            self._logged_outage = True
+        """Return the error for an unusable router, and log a warning once for each outage."""
+        if not self._has_logged_outage and self._clock.boottime() >= self._outage_expected_until:
+            self._has_logged_outage = True
             _log.warning("no router answers: %s", cause)
         return unavailable(cause)
 
     async def _send(self, method: str, path: str, headers: dict[str, str], body: bytes) -> bytes:
         try:
-            async with taking_turn(self._turns[path]):
+            async with taking_turn(self._slots_by_path[path]):
                 return body_of(await self._client.send(method, path, headers, body, TIMEOUT_S))
         except HttpError as error:
             raise self._outage(str(error)) from None
@@ -160,7 +181,8 @@ class RouterBackend:
             raise self._outage(cause) from None
 
 
-def _trusted(authorities: str) -> ssl.SSLContext | None:
+def _tls_context(authorities: str) -> ssl.SSLContext | None:
+    """Return a TLS context that trusts the authorities in this file, or None without one. Raises SettingsError."""
     try:
         return ssl.create_default_context(cafile=authorities) if authorities else None
     except OSError as error:

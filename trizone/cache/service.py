@@ -1,4 +1,9 @@
-"""Assembles a cache: its port, the connections of DAX clients and of commands, and the router behind it."""
+"""Assembles the cache for DAX clients: its listening port, its connections, and the router behind it.
+
+The cache's own process (`__main__.py`) and `trizone.Cluster` (`embedded.py`) both run a `CacheService`. One port serves
+DAX clients and the commands of `control.py`: flush, advance the clock, and statistics. A cache that listens beyond
+loopback needs TLS and routers that enforce authentication.
+"""
 
 from __future__ import annotations
 
@@ -26,10 +31,10 @@ from trizone.cluster.settings import SettingsError
 from trizone.dynamo.errors import ApiError
 
 CONNECTIONS_MAX: Final = 4_096
-FIRST_BYTES_S: Final = 30.0
+FIRST_BYTES_TIMEOUT_S: Final = 30.0
 """How long a new connection may stay silent, or take for its command."""
-CERTIFICATE_CHECK_S: Final = 1.0
-ROUTER_PAUSE_S: Final = 0.5
+CERTIFICATE_CHECK_INTERVAL_S: Final = 1.0
+ROUTER_RETRY_INTERVAL_S: Final = 0.5
 ROUTER_START_S: Final = 2.0
 """How long routers that start with the cache may take before it warns."""
 _NEEDS_TLS: Final = "A cache beyond loopback needs dax_certificate and dax_key, because signatures can be replayed."
@@ -37,7 +42,10 @@ _NEEDS_AUTH: Final = 'A cache beyond loopback needs routers with auth = "enforce
 
 
 class CacheService:
-    """`in_image`: the container image started it, so it may serve all addresses while routers do without auth."""
+    """One cache with its port. `cache` is the `DaxCache` that answers the calls.
+
+    `in_image` says that the container image started it, so it may serve all addresses while routers do without auth.
+    """
 
     def __init__(
         self,
@@ -47,7 +55,8 @@ class CacheService:
         in_image: bool = False,
         backend: type[RouterBackend] = RouterBackend,
     ) -> None:
-        """Raises SettingsError."""
+        """Build the parts, without listening yet. Raises SettingsError."""
+        # Exposed means listening beyond loopback. That is assumed until `start` knows the address.
         self._settings, self._in_image, self._is_exposed = settings, in_image, True
         self._tls = HttpsContext(settings.dax_certificate, settings.dax_key) if settings.dax_certificate else None
         self._backend = backend(settings, clock, self._refusal_reason)
@@ -59,7 +68,7 @@ class CacheService:
             query_ttl_s=settings.dax_query_ttl,
             refresh_delay_s=settings.dax_refresh_delay,
         )
-        self.transports: set[asyncio.Transport] = set()
+        self.transports: set[asyncio.Transport] = set()  # all open connections
         self.endpoint = ""
         """The URL for clients, while it listens."""
         self._advertised: Announced | None = None
@@ -67,9 +76,9 @@ class CacheService:
         self._tasks = Tasks()
 
     async def start(self) -> None:
-        """Listen. Raises SettingsError, and OSError when the port is taken."""
+        """Start to listen. Raises SettingsError, and OSError when the port is taken."""
         if self._settings.dax_advertise:
-            self._advertised = await self._resolved(self._settings.dax_advertise)
+            self._advertised = await self._resolve_advertised(self._settings.dax_advertise)
         bound = await bind(self._settings.listen)
         self._is_exposed = not _is_loopback(bound)
         if self._is_exposed and self._tls is None and not self._in_image:
@@ -81,15 +90,15 @@ class CacheService:
         host = self._settings.listen.rpartition(":")[0]
         self.endpoint = f"dax{'s' if self._tls else ''}://{host}:{self._listener.port}"
         if self._tls is not None:
-            self._tasks.repeating("dax_certificate", self._refresh_certificate, lambda: CERTIFICATE_CHECK_S)
+            self._tasks.repeating("dax_certificate", self._refresh_certificate, lambda: CERTIFICATE_CHECK_INTERVAL_S)
 
     async def check_router(self) -> None:
-        """Wait for a router. Raises SettingsError if the cache cannot work with it."""
+        """Wait until a router answers. Raises SettingsError if the cache cannot work with it."""
         self._backend.expect_outage(ROUTER_START_S)
         while True:
             with suppress(ApiError):
                 return await self._backend.check()
-            await asyncio.sleep(ROUTER_PAUSE_S)
+            await asyncio.sleep(ROUTER_RETRY_INTERVAL_S)
 
     async def stop(self) -> None:
         """Close the port and all connections."""
@@ -103,11 +112,11 @@ class CacheService:
         self._backend.close()
 
     def announce(self, local: Any) -> Announced:
-        """The node for a client that reached this socket address."""
+        """Return the node address that discovery gives a client: `dax_advertise`, or the `local` one it reached."""
         return self._advertised or self._node(local[0], local[0], local[1])
 
     def answer_command(self, line: bytes, transport: asyncio.Transport) -> None:
-        """Run a command of `control`, answer and close."""
+        """Run the command in this JSON line in the background, write its answer, and close the connection."""
 
         async def answer() -> None:
             peer, secure = transport.get_extra_info("peername") or ("",), self._tls is not None
@@ -119,6 +128,7 @@ class CacheService:
         self._tasks.restarting("cache_command", answer)
 
     async def _command(self, line: bytes, address: str, secure: bool) -> CacheAnswer:
+        """Authorize and run a command. Every command that succeeds returns the statistics."""
         try:
             command = msgspec.json.decode(line, type=CacheCommand)
             await self._backend.authorize(command.signature, CONTROL_ACTION, address, secure)
@@ -133,6 +143,7 @@ class CacheService:
         return CacheAnswer(msgspec.to_builtins(self.cache.statistics()))
 
     def _refusal_reason(self, auth: str) -> str:
+        """Return why the cache must not serve while the routers have this auth mode, or "" if it may."""
         if not self._is_exposed:
             return ""
         if auth != "enforce":
@@ -143,7 +154,8 @@ class CacheService:
         assert self._tls is not None
         self._tls.refresh()
 
-    async def _resolved(self, address: str) -> Announced:
+    async def _resolve_advertised(self, address: str) -> Announced:
+        """Resolve the HOST:PORT of the setting `dax_advertise`. Raises SettingsError."""
         host, _, port = address.rpartition(":")
         try:
             found = await asyncio.get_running_loop().getaddrinfo(host, None, family=socket.AF_INET)
@@ -162,16 +174,16 @@ def _is_loopback(bound: socket.socket) -> bool:
 
 
 class _CachePortConnection(asyncio.Protocol):
-    """Tells by the first byte whether a DAX client or a command has connected."""
+    """A connection to the cache's port. Its first byte shows whether a DAX client or a command has connected."""
 
     def __init__(self, service: CacheService) -> None:
         self._service = service
-        self._dax: asyncio.Protocol | None = None
-        self._received = b""
+        self._dax: asyncio.Protocol | None = None  # set if a DAX client has connected; it gets all events
+        self._received = b""  # a command's bytes so far
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        self._timer = asyncio.get_running_loop().call_later(FIRST_BYTES_S, self._transport.abort)
+        self._timer = asyncio.get_running_loop().call_later(FIRST_BYTES_TIMEOUT_S, self._transport.abort)
         self._service.transports.add(self._transport)
         if len(self._service.transports) > CONNECTIONS_MAX:
             self._transport.abort()
@@ -188,6 +200,7 @@ class _CachePortConnection(asyncio.Protocol):
             self._dax.data_received(data)
 
     def _add_to_command(self, data: bytes) -> None:
+        """Collect a command, which is `GREETING` and one line, and run it once it is complete. Ignore later input."""
         if b"\n" in self._received:
             return
         self._received += data

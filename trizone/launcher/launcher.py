@@ -1,7 +1,11 @@
-"""`trizone up`: a cluster on one machine, one process per service.
+"""Runs `trizone up`: a cluster on one machine, one process per service.
 
 The launcher acts only as a supervisor and health checker; the services do not depend on it. It writes their settings
 files, runs `trizone router|storagenode|autoadmin --config FILE`, restarts processes that die, and stops them in order.
+
+The command line calls `up`; with several regions, `regions.py` runs one `Launcher` for each. A *member* is the
+description of one process, and a `Child` supervises it. A storage node is a *spare* child: the cluster works without
+it, so one that cannot use its data is only *unfit*, and is retried.
 """
 
 from __future__ import annotations
@@ -57,14 +61,17 @@ GRACE_S = {"cache": 5.0, "router": 5.0, "replicator": 5.0, "storagenode": 10.0, 
 """The shutdown order, and each service's grace period."""
 SLOW_START_S = 15.0
 """How long a start may take before the launcher says what it waits for."""
-REMOVED_CHECK_S = 2.0
+REMOVED_CHECK_INTERVAL_S = 2.0
 """How often a start that is overdue looks for nodes that were removed from the cluster."""
 DUPLICATE_SIGNAL_S = 0.5
 """A second Ctrl-C after this time kills everything. An earlier one is a duplicate signal, as under make."""
 
 
 def up(options: UpOptions, on_ready: Callable[[], None]) -> int:
-    """Run a cluster until SIGINT or SIGTERM; the command's exit code. Raises CommandError when it cannot start."""
+    """Run a cluster until SIGINT or SIGTERM, and return the exit code. Raises CommandError when it cannot start.
+
+    `on_ready` is called once the cluster serves.
+    """
     with contextlib.ExitStack() as stack:
         path = options.data
         if options.ephemeral:
@@ -84,9 +91,10 @@ def up(options: UpOptions, on_ready: Callable[[], None]) -> int:
 
 
 def found_or_founded(directory: DataDirectory, options: UpOptions) -> ClusterFile:
-    """The cluster in the folder, grown if more nodes are asked for, or a new one.
+    """Load the description of the directory's cluster, or bootstrap a new one, and save what the options change.
 
-    Raises CommandError when the options contradict what the cluster is.
+    An existing cluster can gain nodes and auto-admins, but not lose them or change its region: that raises
+    CommandError.
     """
     cluster = directory.cluster()
     if cluster is None:
@@ -117,7 +125,7 @@ def found_or_founded(directory: DataDirectory, options: UpOptions) -> ClusterFil
 
 
 class Launcher:
-    """One run of the cluster."""
+    """One run of one region's cluster, from choosing its ports to stopping its processes."""
 
     def __init__(
         self,
@@ -127,7 +135,10 @@ class Launcher:
         holder: socket.socket,
         regions: RegionPlan | None = None,
     ) -> None:
-        """`regions`: the cluster is one of several."""
+        """Choose the ports, and write each process's settings file. No process starts yet.
+
+        `holder` is the socket that reserves the endpoint's port. `regions` is given if the cluster is one of several.
+        """
         raise_small_file_limit()
         self.region = cluster.region
         self._directory = directory
@@ -162,41 +173,44 @@ class Launcher:
         self._encryption_key_file = settings[SETTING]
         if options.ephemeral:
             settings["ephemeral"] = "true"
-        self._enforces = settings.get("auth", self._access.auth) == "enforce"
+        self._enforces_auth = settings.get("auth", self._access.auth) == "enforce"
         self._console: ConsoleListener | None = None
         if options.console:
             host = self._host if options.container else ports.HOST  # published ports do not reach loopback
-            port = options.port and self._port
-            self._console = ConsoleListener(options.console_port, port, enforces=self._enforces, host=host)
+            port = options.port and self._port  # 0 if the user asked for any free port
+            self._console = ConsoleListener(options.console_port, port, enforces=self._enforces_auth, host=host)
             settings.setdefault("console_url", self._console.url)
         self._members = [with_settings(member, settings) for member in self._members]
         self._certificates = directory.path / FOLDER if cluster.tls else None
         if self._certificates is not None:
             make_certificates(self._certificates, cluster.cluster_id, options.host)
             self._members = [secured(member, self._certificates) for member in self._members]
-        self._dax, self._secrets = "", dict[str, dict[str, str]]()
+        # `_secrets` has environment variables by role, which stay out of the settings files.
+        self._dax_endpoint, self._secrets = "", dict[str, dict[str, str]]()
         if options.dax_port is not None:
             self._add_cache(cluster, chosen["cache"], settings)
+        # The run file lists the processes and their ids, for commands such as `trizone status`.
         self._run = RunFile(self.endpoint, os.getpid(), [member.record for member in self._members])
         self._seed = options.seed if seed.is_due(options.seed, directory.path) else None
         if self._seed is None:
             seed.note_serving(directory.path)
-        # Tools take an open port for a server that can create tables and has its data.
+        # Tools take an open port for a server that can create tables and has its data. So the gate keeps the routers
+        # off the endpoint until a new container's cluster is ready, and the stack and the seed are loaded.
         is_new = options.container and not os.path.exists(directory.path / "nodes")
         self._gate = seed.EndpointGate() if self._seed or options.stack or is_new else None
-        self._unprepared = ""
+        self._preparation_error = ""  # why the stack or the seed could not be loaded
         self._children = {member.name: self._child(member) for member in self._members}
         if self._console is not None:
             self._children["console"] = self._console_child(self._console)
-        self._removed: set[str] = set()
-        self._asked_to_stop = 0.0
-        self._run_file_is_old = False
+        self._removed: set[str] = set()  # the nodes that stay stopped because they were removed from the cluster
+        self._stop_requested_at = 0.0
+        self._is_run_file_stale = False
         self._stop = asyncio.Event()
         self.is_ready = asyncio.Event()
 
     @property
     def endpoint(self) -> str:
-        """Where clients connect."""
+        """The URL to which clients connect."""
         host = ports.HOST if self._host == ports.ALL_ADDRESSES else self._options.host
         return f"http{'s' if self._certificates else ''}://{host}:{self._port}"
 
@@ -210,33 +224,35 @@ class Launcher:
             self.endpoint,
             self._directory.path,
             nodes,
-            self._enforces,
+            self._enforces_auth,
             self._certificates,
             console,
             self._encryption_key_file,
-            self._dax,
+            self._dax_endpoint,
         )
 
     def _add_cache(self, cluster: ClusterFile, own_ports: dict[str, int], settings: dict[str, str]) -> None:
+        """Add the cache for DAX clients to the members."""
         from trizone.launcher.cache import cache_credentials, cache_member
 
         port = self._options.dax_port or own_ports["listen"]
         member = cache_member(cluster, self._host, port, own_ports["metrics"], self.endpoint, self._certificates)
         self._members.append(with_settings(member, settings))
-        self._dax = f"dax{'s' if self._certificates else ''}://{member.record.address}"
+        self._dax_endpoint = f"dax{'s' if self._certificates else ''}://{member.record.address}"
         self._secrets = cache_credentials(settings)
 
-    def _say(self, line: str) -> None:
+    def _report(self, line: str) -> None:
         """Report an event on the terminal and in launcher.log, which is all that a detached launcher has."""
         say(line)
-        self._record("warning", line)
+        self._write_log("warning", line)
 
-    def _record(self, level: str, line: str) -> None:
+    def _write_log(self, level: str, line: str) -> None:
         now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         with contextlib.suppress(OSError), self._log.open("a", encoding="utf-8", errors="replace") as file:
             file.write(f"{now} {level:7} launcher {line}\n")
 
     def _child(self, member: ProcessSpec) -> Child:
+        """Write a member's settings file, and return its supervisor. The process inherits the directory's lock."""
         settings = write_settings(self._directory, member)
         inherit, environment = [self._directory.lock_descriptor], {"PYTHONPATH": import_path()}
         environment |= self._secrets.get(member.record.role, {})
@@ -253,9 +269,10 @@ class Launcher:
             environment=environment,
             spare=member.record.role == "storagenode",
         )
-        return Child(command, self._say, lambda: self._publish(member))
+        return Child(command, self._report, lambda: self._on_child_changed(member))
 
     def _client_environment(self) -> dict[str, str]:
+        """Return the variables for a child that is a client of the cluster, such as the console."""
         environment = {"PYTHONPATH": import_path()}
         if self._certificates is not None:
             environment["AWS_CA_BUNDLE"] = str(self._certificates / "ca.pem")
@@ -263,30 +280,32 @@ class Launcher:
 
     def _console_child(self, console: ConsoleListener) -> Child:
         command = console.command(self.endpoint, self.region, self._directory.logs, self._client_environment())
-        return Child(command, self._say, lambda: None)
+        return Child(command, self._report, lambda: None)
 
     def _is_unfit(self, name: str) -> bool:
+        """Return whether the start need not wait for this process, because it was removed or cannot use its data."""
         return name in self._removed or bool(self._children[name].unfit)
 
-    def _too_few_run(self) -> bool:
-        """Whether too many storage nodes have unusable data for the cluster to serve."""
+    def _too_many_unfit(self) -> bool:
+        """Return whether more than half of the storage nodes have unusable data, so that the cluster cannot serve."""
         spare = [child for child in self._children.values() if child.command.spare]
         return 2 * sum(bool(child.unfit) for child in spare) > len(spare)
 
-    def _publish(self, member: ProcessSpec) -> None:
-        if not self.is_ready.is_set() and self._too_few_run():
+    def _on_child_changed(self, member: ProcessSpec) -> None:
+        """Record a child's process id in the run file, and give up the start if too many nodes are unfit."""
+        if not self.is_ready.is_set() and self._too_many_unfit():
             self._stop.set()
         member.record.pid = self._children[member.name].pid
         try:
             self._directory.write_run(self._run)
-            self._run_file_is_old = False
+            self._is_run_file_stale = False
         except OSError as error:  # a full disk must not end the supervision
-            if not self._run_file_is_old:
+            if not self._is_run_file_stale:
                 say(f"{self._directory} cannot be written to: {error.strerror}. What `trizone status` says is old.")
-            self._run_file_is_old = True
+            self._is_run_file_stale = True
 
     async def run(self, on_ready: Callable[[], None] = lambda: None) -> int:
-        """Start everything, report, wait for the end, stop everything; the exit code."""
+        """Serve until a signal arrives, greet the user once ready, and return the exit code. Raises CommandError."""
         on_signals(self.on_signal)
         greeter = asyncio.create_task(self._greet(on_ready))
         try:
@@ -299,12 +318,16 @@ class Launcher:
         announce_ready(greeting(self.started, self._options), on_ready)
 
     async def serve(self) -> int:
-        """Like `run`, but the caller handles signals. Raises CommandError."""
+        """Start all children, supervise them until the run ends, and stop them. The caller handles signals.
+
+        Return 0, or raise CommandError if a child could not use its settings, too many nodes are unfit, or the stack or
+        the seed failed.
+        """
         logs = [LogTail(child.command.name, child.command.log, say) for child in self._children.values()]
         logs.append(LogTail("launcher", self._log, lambda _: None))
         tails = Tasks().restarting("log_tail", lambda: follow(logs))
-        self._record("info", f"starting at {self.endpoint}")
-        tasks = [asyncio.create_task(self._keep(child)) for child in self._children.values()]
+        self._write_log("info", f"starting at {self.endpoint}")
+        tasks = [asyncio.create_task(self._supervise(child)) for child in self._children.values()]
         nodes = {name: child for name, child in self._children.items() if child.command.spare}
         node_faults = serve_node_faults(self._members[0].settings.cluster_id, nodes)
         try:
@@ -316,14 +339,14 @@ class Launcher:
             await asyncio.gather(*tasks)
             tails.cancel()
             self._directory.clear_run()
-            self._record("info", "stopped")
+            self._write_log("info", "stopped")
         failures = [f"{name}: {child.failure}" for name, child in self._children.items() if child.failure]
-        if self._too_few_run():
+        if self._too_many_unfit():
             failures += [f"{name}: {child.unfit}" for name, child in self._children.items() if child.unfit]
         if failures:
             raise CommandError(failures[0])
-        if self._unprepared:
-            raise CommandError(f"{self._unprepared}, so Trizone stopped; the next start tries again.", 1)
+        if self._preparation_error:
+            raise CommandError(f"{self._preparation_error}, so Trizone stopped; the next start tries again.", 1)
         return 0
 
     def end(self) -> None:
@@ -335,12 +358,12 @@ class Launcher:
         now = time.monotonic()
         if not self._stop.is_set():
             self._stop.set()
-            self._asked_to_stop = now
-        elif now - self._asked_to_stop > DUPLICATE_SIGNAL_S:
+            self._stop_requested_at = now
+        elif now - self._stop_requested_at > DUPLICATE_SIGNAL_S:
             for child in self._children.values():
                 child.kill()
 
-    async def _keep(self, child: Child) -> None:
+    async def _supervise(self, child: Child) -> None:
         """Supervise a child. Unusable settings end the whole run, because the user has to fix them."""
         try:
             await child.run()
@@ -351,21 +374,21 @@ class Launcher:
             self._stop.set()
 
     async def _start_up(self) -> None:
-        """Report when the cluster is ready, unless it is stopped before."""
-        waiting = list(self._run.processes)
+        """Wait for the processes, load the stack and the seed, and set `is_ready`, unless the run is stopped before."""
+        waiting = list(self._run.processes)  # `wait_until_ready` removes each process that becomes ready
         ready = asyncio.create_task(wait_until_ready(tuple(waiting), waiting, self._is_unfit))
         stop = asyncio.create_task(self._stop.wait())
-        leaving_out = Tasks().restarting("removed_nodes", lambda: self._leave_out_removed(waiting))
+        removal_check = Tasks().restarting("removed_nodes", lambda: self._stop_removed_nodes(waiting))
         try:
             while not ready.done() and not stop.done():
                 done, _ = await asyncio.wait((ready, stop), timeout=SLOW_START_S, return_when=asyncio.FIRST_COMPLETED)
                 if not done:
                     names = ", ".join(process.name for process in waiting)
-                    self._say(f"Still waiting for {names}; their logs are in {self._directory.logs}.")
+                    self._report(f"Still waiting for {names}; their logs are in {self._directory.logs}.")
         finally:
             stop.cancel()
             ready.cancel()
-            leaving_out.cancel()
+            removal_check.cancel()
         if self._gate and not self._stop.is_set():
             steps = [asyncio.create_task(self._prepare_and_open(self._gate)), asyncio.create_task(self._stop.wait())]
             done, pending = await asyncio.wait(steps, return_when=asyncio.FIRST_COMPLETED)
@@ -376,26 +399,33 @@ class Launcher:
             self.is_ready.set()
 
     async def _prepare_and_open(self, gate: seed.EndpointGate) -> None:
+        """Deploy the stack and load the seed through a router's own address, then open the endpoint to clients.
+
+        A failure stops the run.
+        """
         router = next(process for process in self._run.processes if process.role == "router")
-        own, options = f"http{'s' if router.https else ''}://{router.address}", self._options
+        router_url, options = f"http{'s' if router.https else ''}://{router.address}", self._options
         variables = self._client_environment() | {"AWS_REGION": self.region}
-        if options.stack and not await seed.deploy(options.stack, self._directory.path, own, variables):
-            self._unprepared = f"The template {options.stack[0]} was not deployed"
+        if options.stack and not await seed.deploy(options.stack, self._directory.path, router_url, variables):
+            self._preparation_error = f"The template {options.stack[0]} was not deployed"
         elif self._seed and not await seed.load(
-            self._seed, self._directory.path, own, variables, append=options.append
+            self._seed, self._directory.path, router_url, variables, append=options.append
         ):
-            self._unprepared = f"The seed {self._seed} was not loaded"
-        if self._unprepared:
+            self._preparation_error = f"The seed {self._seed} was not loaded"
+        if self._preparation_error:
             self._stop.set()
             return
         gate.open()
         await wait_until_served(self.endpoint)
 
-    async def _leave_out_removed(self, waiting: list[ProcessRecord]) -> None:
-        """Stop the nodes that were removed from the cluster: auto-admin never counts them as live."""
+    async def _stop_removed_nodes(self, waiting: list[ProcessRecord]) -> None:
+        """Stop the nodes that were removed from the cluster, so that the start does not wait for them.
+
+        Auto-admin never counts them as live. This runs until the start cancels it.
+        """
         while True:
             routers_serve = all(process.role != "router" for process in waiting)
-            await asyncio.sleep(REMOVED_CHECK_S)
+            await asyncio.sleep(REMOVED_CHECK_INTERVAL_S)
             if not routers_serve:
                 continue
             from trizone.launcher.removed_nodes import removed_nodes  # loads gRPC, which an ordinary start does without
@@ -405,7 +435,7 @@ class Launcher:
                     self._run.processes = [each for each in self._run.processes if each.name != node.name]
                     await self._children[node.name].stop(GRACE_S["storagenode"])
                     self._removed.add(node.name)
-                    self._say(
+                    self._report(
                         f"{node.name} was removed from the cluster and stays stopped. "
                         f"If you delete {node.data}, it joins as a new node at the next start."
                     )

@@ -1,4 +1,8 @@
-"""The launcher's part in injected faults: it kills, freezes and starts storage nodes when auto-admin asks."""
+"""Carries out the injected faults that need a supervisor: it kills, freezes and starts storage nodes for auto-admin.
+
+The launcher of `trizone up` listens on a Unix socket, which only its own user may use. Auto-admin's fault controller
+sends one JSON line for each change, with all nodes that must be killed or frozen now, and gets one line in reply.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +21,13 @@ from trizone.launcher.supervisor import Child
 
 @contextlib.asynccontextmanager
 async def serve_node_faults(cluster_id: str, nodes: Mapping[str, Child]) -> AsyncIterator[None]:
-    """Take orders for these nodes while the block runs. The orders end with the connection that gave them."""
+    """Serve the socket while the block runs. `nodes` has the storage nodes' supervisors, by name.
 
-    async def follow(stopped: StoppedNodes) -> FaultReply:
+    When a connection ends, all nodes run again. Raises CommandError if the socket cannot be created.
+    """
+
+    async def apply(stopped: StoppedNodes) -> FaultReply:
+        """Kill or freeze the named nodes, and let all others run."""
         if unknown := stopped.killed - nodes.keys():
             return FaultReply(error=f"trizone up did not start the node {min(unknown)}; use freeze.")
         for name, child in nodes.items():
@@ -32,9 +40,9 @@ async def serve_node_faults(cluster_id: str, nodes: Mapping[str, Child]) -> Asyn
                 return
             with contextlib.suppress(OSError, msgspec.DecodeError):
                 while line := await reader.readline():
-                    reply = await follow(msgspec.json.decode(line, type=StoppedNodes))
+                    reply = await apply(msgspec.json.decode(line, type=StoppedNodes))
                     writer.write(msgspec.json.encode(reply) + b"\n")
-            await follow(StoppedNodes())
+            await apply(StoppedNodes())  # the connection has ended, and its faults with it
 
     with contextlib.ExitStack() as stack:
         try:
