@@ -1,4 +1,4 @@
-"""`cluster.dax`: the cache for DAX clients of a `trizone.Cluster(dax=True)`. See docs/using/dax.md."""
+"""Controls the cache for DAX clients of a `trizone.Cluster(dax=True)`. See docs/using/dax.md."""
 
 from __future__ import annotations
 
@@ -16,26 +16,53 @@ __all__ = ["Dax"]
 
 
 class Dax:
-    """Controls the cache. Everything raises RuntimeError once the cluster has stopped."""
+    """A test's handle on the cache. Get it from `Cluster.dax`, or from the fixture `trizone_dax`.
+
+    Args:
+        with_service: Supplied by `Cluster`. It calls a function with the running cache, and returns the result.
+    """
 
     def __init__(self, with_service: Callable[[Callable[[CacheService], Any]], Any]) -> None:
         self._with_service = with_service
 
     @property
     def endpoint(self) -> str:
-        """dax://127.0.0.1:PORT."""
+        """The URL for DAX clients: dax://127.0.0.1:PORT.
+
+        Raises:
+            RuntimeError: The cluster has stopped.
+        """
         return str(self._with_service(lambda service: service.endpoint))
 
     def flush(self) -> None:
-        """Forget all cached items and queries."""
+        """Forget all cached items and queries.
+
+        Raises:
+            RuntimeError: The cluster has stopped.
+        """
         self._with_service(lambda service: service.cache.flush())
 
     def advance(self, seconds: float) -> None:
-        """Move the cache's clock forward, so that entries expire. Raises ValueError."""
+        """Move the cache's clock forward, so that entries expire. The cluster's clock does not move.
+
+        Args:
+            seconds: How far to move it, from 0 to 1,000,000,000.
+
+        Raises:
+            ValueError: `seconds` is outside that range.
+            RuntimeError: The cluster has stopped.
+        """
         if not 0 <= seconds <= ADVANCE_S_MAX:
             raise ValueError(f"the clock advances by 0 to {ADVANCE_S_MAX:.0f} seconds, not by {seconds}")
         self._with_service(lambda service: service.cache.advance(seconds))
 
     def statistics(self) -> dict[str, Any]:
-        """Hits, misses and sizes, as `trizone cache statistics --json` prints them."""
+        """Return the cache's counters, as `trizone cache statistics --json` prints them.
+
+        The keys are item_hits, item_misses, query_hits, query_misses, evictions, entries, bytes, connections, requests
+        and errors.
+
+        Raises:
+            RuntimeError: The cluster has stopped.
+        """
         return msgspec.structs.asdict(self._with_service(lambda service: service.cache.statistics()))

@@ -1,4 +1,4 @@
-"""The errors that commands report to the user."""
+"""Defines the errors that commands and the operators' client report to the user, each as one plain sentence."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ __all__ = ["CommandError"]
 
 
 class CommandError(Exception):
-    """One plain sentence for the user.
+    """A failure that ends a command. The command line prints its sentence and exits with `code`.
 
-    The command ends with `code`: 2 for bad settings, a taken port or a data directory in use, else 1.
+    Args:
+        sentence: One plain sentence for the user.
+        code: The exit code: 2 for bad settings, a taken port or a data directory in use, else 1.
     """
 
     def __init__(self, sentence: str, code: int = 2) -> None:
@@ -19,7 +21,12 @@ class CommandError(Exception):
 
 
 class ClientError(Exception):
-    """A failure of `trizone.client`, as one plain sentence. `reason` is that of the server's error, if it has one."""
+    """A failure of `trizone.client`, the operators' client. Its subclasses say what kind.
+
+    Args:
+        sentence: One plain sentence for the user.
+        reason: The machine-readable reason of the server's error, if it has one.
+    """
 
     def __init__(self, sentence: str, reason: Reason | None = None) -> None:
         super().__init__(sentence)

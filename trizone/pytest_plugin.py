@@ -1,7 +1,10 @@
-"""The pytest plugin: the option --trizone, and fixtures for clusters. See docs/using/your-tests.md.
+"""Adds fixtures for temporary clusters to pytest, and the option --trizone. See docs/using/your-tests.md.
 
-def test_orders(trizone):
-    dynamodb = boto3.resource("dynamodb", endpoint_url=trizone, region_name="us-east-1", ...)
+pytest loads this plugin when Trizone is installed. With --trizone, all DynamoDB calls of an unchanged suite go to a
+temporary server. A *seed* is a folder of files that a new cluster loads. A test asks for a cluster like this:
+
+    def test_orders(trizone):
+        dynamodb = boto3.resource("dynamodb", endpoint_url=trizone, region_name="us-east-1", ...)
 """
 
 from __future__ import annotations
@@ -52,14 +55,27 @@ class _PlainImports:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Declare the options, for the command line and the ini file."""
+    """Declare --trizone and --trizone-reset, for the command line and the ini file. pytest calls this hook.
+
+    Args:
+        parser: pytest's parser of options.
+    """
     for name, text in _OPTIONS.items():
         parser.getgroup("trizone").addoption(f"--{name.replace('_', '-')}", action="store_true", help=text)
         parser.addini(name, text, type="bool", default=False)
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Runs before any conftest.py can import Trizone or call DynamoDB."""
+    """Exempt Trizone from assertion rewriting, and redirect DynamoDB calls if an option asks for it.
+
+    pytest calls this hook before any conftest.py can import Trizone or call DynamoDB.
+
+    Args:
+        early_config: pytest's configuration so far.
+
+    Raises:
+        pytest.UsageError: --trizone or --trizone-reset is used on Windows.
+    """
     finder = _PlainImports()
     sys.meta_path.insert(0, finder)
     early_config.add_cleanup(lambda: sys.meta_path.remove(finder))
@@ -67,14 +83,22 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Declare the marker."""
+    """Declare the marker `trizone_seed`, and start the redirection if that is still to do. pytest calls this hook.
+
+    Args:
+        config: pytest's configuration.
+
+    Raises:
+        pytest.UsageError: --trizone or --trizone-reset is used on Windows.
+    """
     config.addinivalue_line("markers", f"{SEED}(folder): the seed of this test's trizone_cluster; None for no seed")
     _redirect_if_asked(config, config.option)  # if a conftest.py has loaded this plugin
 
 
 def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
-    asked = {name for name in _OPTIONS if getattr(arguments, name, False) or config.getini(name)}
-    if asked and not config.pluginmanager.has_plugin(_SUITE):
+    """Register the plugin that sends DynamoDB calls to Trizone, once, if one of the options is set."""
+    enabled = {name for name in _OPTIONS if getattr(arguments, name, False) or config.getini(name)}
+    if enabled and not config.pluginmanager.has_plugin(_SUITE):
         if sys.platform == "win32":
             raise pytest.UsageError(_NOT_ON_WINDOWS)
         from trizone.suites import pytest_hooks
@@ -82,14 +106,14 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
 
         run = SuiteRun()
         config.add_cleanup(run.close)
-        plugin = pytest_hooks.SuitePlugin(run, _seed, resets="trizone_reset" in asked)
+        plugin = pytest_hooks.SuitePlugin(run, _seed, resets="trizone_reset" in enabled)
         config.stash[pytest_hooks.PLUGIN] = plugin
         config.pluginmanager.register(plugin, _SUITE)
         config.pluginmanager.register(pytest_hooks)
 
 
 def _seed(request: pytest.FixtureRequest) -> Path | None:
-    """The folder of the closest marker, or of the fixture. Both are relative to pytest's root directory."""
+    """Return the seed's folder from the closest marker, or else the fixture. Both are relative to pytest's root."""
     marker = request.node.get_closest_marker(SEED)
     if marker and len(given := [*marker.args, *marker.kwargs.values()]) != 1:
         raise pytest.UsageError(f"The marker {SEED} takes one folder.")
@@ -104,13 +128,24 @@ def _seed(request: pytest.FixtureRequest) -> Path | None:
 
 @pytest.fixture(scope="session")
 def trizone_seed() -> Path | str | None:
-    """Override this to return a folder of files that the other fixtures load into each cluster."""
+    """Return the folder of files that the other fixtures load into each cluster: by default, none.
+
+    Override this fixture to return a path, which is relative to pytest's root directory. The marker `trizone_seed`
+    takes precedence for one test's `trizone_cluster`.
+    """
     return None
 
 
 @pytest.fixture(scope="session")
 def trizone(request: pytest.FixtureRequest) -> Iterator[str]:
-    """The endpoint (http://127.0.0.1:PORT) of a new cluster, started when first asked for, one for the whole run."""
+    """Provide the endpoint (http://127.0.0.1:PORT) of one cluster for the whole run, started on first use.
+
+    Args:
+        request: pytest's request, through which the seed is found.
+
+    Raises:
+        ValueError: The seed cannot be loaded.
+    """
     from trizone import Cluster
 
     with Cluster(seed=_seed(request)) as cluster:
@@ -119,7 +154,15 @@ def trizone(request: pytest.FixtureRequest) -> Iterator[str]:
 
 @pytest.fixture
 def trizone_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """A cluster for this test alone. It shares nothing with the cluster of the `trizone` fixture."""
+    """Provide a `Cluster` for this test alone. It shares nothing with the cluster of the `trizone` fixture.
+
+    Args:
+        request: pytest's request, through which the seed is found.
+
+    Raises:
+        ValueError: The seed cannot be loaded.
+        pytest.UsageError: The marker `trizone_seed` does not have exactly one argument.
+    """
     from trizone import Cluster
 
     with Cluster(seed=_seed(request), dax="trizone_dax" in request.fixturenames) as cluster:
@@ -128,13 +171,27 @@ def trizone_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 
 @pytest.fixture
 def trizone_dax(trizone_cluster: Cluster) -> Dax:
-    """A cache for DAX clients in front of `trizone_cluster`."""
+    """Provide a cache for DAX clients in front of `trizone_cluster`.
+
+    Args:
+        trizone_cluster: The test's cluster, which starts with a cache because the test names this fixture.
+
+    Raises:
+        RuntimeError: The cluster has no cache, because this fixture was requested only after it had started.
+    """
     return trizone_cluster.dax
 
 
 @pytest.fixture
 def trizone_client(trizone_cluster: Cluster) -> Iterator[Any]:
-    """A boto3 DynamoDB client of `trizone_cluster`. Needs boto3, which Trizone does not install."""
+    """Provide a boto3 DynamoDB client of `trizone_cluster`, and close it after the test.
+
+    Args:
+        trizone_cluster: The test's cluster.
+
+    Raises:
+        ImportError: boto3, which Trizone does not install, is missing.
+    """
     client = trizone_cluster.client()
     yield client
     client.close()
@@ -142,7 +199,17 @@ def trizone_client(trizone_cluster: Cluster) -> Iterator[Any]:
 
 @pytest.fixture
 def trizone_faults(request: pytest.FixtureRequest) -> Iterator[Faults]:
-    """The faults of `trizone_cluster`, or of `trizone` if the test uses only that cluster. They end with the test."""
+    """Provide a `Faults` client whose faults end with the test.
+
+    It acts on `trizone_cluster`, or on the cluster of `trizone` if the test uses only that. Under --trizone, a test
+    without a cluster of its own gets the faults of the suite's server.
+
+    Args:
+        request: pytest's request, which shows the test's other fixtures.
+
+    Raises:
+        FaultError: The faults cannot be cleared after the test.
+    """
     from trizone.faults import Faults
 
     if (suite := request.config.pluginmanager.get_plugin(_SUITE)) and (faults := suite.faults(request)):
@@ -158,7 +225,11 @@ def trizone_faults(request: pytest.FixtureRequest) -> Iterator[Faults]:
 
 @pytest.fixture(scope="session")
 def trizone_server() -> SuiteServer:
-    """The server of `pytest --trizone`, whose clock a test can advance."""
+    """Provide the server of `pytest --trizone`, for example to advance its clock.
+
+    Raises:
+        RuntimeError: The tests run without that server.
+    """
     from trizone.suite import server
 
     return server()

@@ -1,4 +1,4 @@
-"""`StreamReader` follows a stream's shards through the DynamoDB Streams API. See docs/using/streams.md."""
+"""Reads all shards of a stream in order, through the DynamoDB Streams API. See docs/using/streams.md."""
 
 from __future__ import annotations
 
@@ -14,10 +14,15 @@ _READS_PER_LISTING: Final = 20
 
 
 class StreamReader:
-    """Reads parents before their children, which keeps each item's changes in order.
+    """Follows a stream across shard splits. It reads parents before children, which keeps each item's changes in order.
 
-    `send(operation, request)` returns the API's response. The reader updates `checkpoints` in place: by shard, the
-    sequence number of the last record that was handled, or `FINISHED`.
+    Args:
+        send: Called as `send(operation, request)` for DescribeStream, GetShardIterator and GetRecords. It returns the
+            API's response as a dictionary.
+        arn: The stream's ARN.
+        checkpoints: Where to resume: by shard id, the sequence number of the last record that was handled, or
+            `FINISHED`. The reader updates it in place, and has it as the attribute `checkpoints`. A shard without an
+            entry is read from its oldest record.
     """
 
     def __init__(
@@ -26,13 +31,17 @@ class StreamReader:
         self.checkpoints = {} if checkpoints is None else checkpoints
         self._send, self._arn = send, arn
         self._shards: list[ShardInfo] = []
-        self._iterators: dict[str, str | None] = {}
-        self._reads_left = 0
+        self._iterators: dict[str, str | None] = {}  # by shard: the iterator for its next page
+        self._reads_left = 0  # until the shards are listed again
 
     def read(self) -> Iterator[tuple[str, dict[str, Any]]]:
-        """One page of each shard that is ready, as pairs of shard id and record.
+        """Yield one page of each shard that is ready, as pairs of shard id and record. Call it again for more.
 
-        A record counts as handled once the next is asked for. After any error, `read` goes on from the checkpoints.
+        A shard is ready once its parent is finished. A record counts as handled once the next is asked for.
+
+        Raises:
+            Exception: Whatever `send` raises, except for a shard that has expired. After any error, the next `read`
+                goes on from the checkpoints.
         """
         seen: set[str] = set()
         self._reads_left -= 1
@@ -40,7 +49,7 @@ class StreamReader:
             seen.update(ready)
             for shard in ready:
                 try:
-                    records, following = self._page(shard)
+                    records, next_iterator = self._page(shard)
                 except Exception:
                     self._reads_left = 0
                     if shard not in self._ready():  # it has expired since it was listed
@@ -49,12 +58,13 @@ class StreamReader:
                 for record in records:
                     yield shard, record
                     self.checkpoints[shard] = record["dynamodb"]["SequenceNumber"]
-                if following:
-                    self._iterators[shard] = following
+                if next_iterator:
+                    self._iterators[shard] = next_iterator
                 else:
                     self.checkpoints[shard], self._reads_left = FINISHED, 0
 
     def _ready(self) -> dict[str, str]:
+        """Return the shards that may be read now, after listing them again if that is due."""
         if is_due := self._reads_left <= 0:
             self._shards = self._list()
         cursor = ShardCursor(
@@ -77,7 +87,10 @@ class StreamReader:
             request = {**request, "ExclusiveStartShardId": last}
 
     def _page(self, shard: str, limit: int = 1_000) -> tuple[list[dict[str, Any]], str | None]:
-        """The records and the next iterator. The old iterator is forgotten, so that an error leaves none behind."""
+        """Return a shard's next records and the next iterator, which is None at the shard's end.
+
+        The old iterator is forgotten first, so that after an error a new one is made from the checkpoint.
+        """
         if not (iterator := self._iterators.pop(shard, None)):
             after = {"SequenceNumber": at} if (at := self.checkpoints.get(shard)) else {}
             iterator = self._iterator(shard, "AFTER_SEQUENCE_NUMBER" if after else "TRIM_HORIZON", **after)

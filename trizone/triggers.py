@@ -1,4 +1,8 @@
-"""`Cluster.triggers`: calls a test's functions with the changes of tables. See docs/using/your-tests.md."""
+"""Calls a test's Python functions with the changes of tables, as Lambda does with a DynamoDB stream.
+
+Tests reach this as `Cluster.triggers`. Each trigger is an event source *mapping*, which sends one stream to one
+function. See docs/using/your-tests.md.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,12 @@ class TriggerError(Exception):
 
 
 class Triggers:
-    """The triggers of a `Cluster`'s first region. `Cluster.triggers` makes it."""
+    """The triggers of a `Cluster`'s first region. Get it from `Cluster.triggers`.
+
+    Args:
+        connect: Supplied by `Cluster`. It returns a new client of the router.
+        attach: Supplied by `Cluster`. It calls a function with the router's triggers, on the cluster's event loop.
+    """
 
     def __init__(
         self, connect: Callable[[], RouterClient], attach: Callable[[Callable[[RouterTriggers], Any]], Any]
@@ -47,9 +56,18 @@ class Triggers:
     ) -> str:
         """Call `function(event, context)` with the table's later changes, and return the UUID of the mapping.
 
-        The function may be async, and runs in other threads. A table without a stream gets one with both images.
-        Unlike on Lambda, `retries` is 0 by default. If the stream has a mapping to `function_name`, the function gets
-        that one's batches. Raises TypeError and ValueError.
+        Args:
+            table: The table's name. A table without a stream gets one with both images.
+            function: The handler, which gets Lambda's event and context. It may be async, and runs in other threads.
+            function_name: The function's name in the mapping; by default one derived from `function`. If the stream
+                already has a mapping to this name, the function gets that one's batches.
+            timeout: The seconds that one call may take, above 0 and up to a day.
+            **options: The settings of a new mapping; see `MappingOptions`. Unlike on Lambda, `retries` is 0 by default.
+
+        Raises:
+            TypeError: An option is unknown, or `function` is not callable.
+            ValueError: The table does not exist, a value is wrong, or options are given for an existing mapping.
+            RuntimeError: The cluster has stopped, or has failed to answer.
         """
         if unknown := options.keys() - MappingOptions.__optional_keys__:
             known = ", ".join(("function_name", "timeout", *MappingOptions.__annotations__))
@@ -72,15 +90,30 @@ class Triggers:
         return uuid
 
     def remove(self, uuid: str) -> None:
-        """Delete a mapping. Raises ValueError if there is none."""
+        """Delete a mapping, so that its function gets no more changes.
+
+        Args:
+            uuid: The mapping's UUID, as `add` returned it.
+
+        Raises:
+            ValueError: There is no such mapping.
+            RuntimeError: The cluster has stopped, or has failed to answer.
+        """
         with self._router() as router:
             MappingClient(router).delete(uuid)
 
     def wait(self, timeout: float = 10.0, *, cascade: bool = True) -> None:
-        """Return once all enabled mappings have handled the earlier writes, and with `cascade` those that followed.
+        """Block until all enabled mappings have handled the writes that were made before this call.
 
-        If records were dropped since the last wait, it raises the function's exception, or else TriggerError. After
-        `timeout` seconds it raises TimeoutError.
+        Args:
+            timeout: The longest wait, in seconds.
+            cascade: Whether to wait also for the writes that follow, such as those that the functions make.
+
+        Raises:
+            Exception: A function's own exception, if it caused records to be dropped since the last wait.
+            TriggerError: Records were dropped since the last wait, without an exception in this process.
+            TimeoutError: The mappings have not caught up after `timeout` seconds.
+            RuntimeError: The cluster has stopped.
         """
         __tracebackhide__ = True  # for pytest
         if (problem := self._run(lambda functions: functions.wait(timeout, cascade))) is None:
@@ -94,6 +127,7 @@ class Triggers:
 
     @contextmanager
     def _router(self) -> Iterator[RouterClient]:
+        """Open a client of the router for the block, and turn its errors into ValueError or RuntimeError."""
         with closing(self._connect()) as router:
             try:
                 yield router
@@ -101,11 +135,15 @@ class Triggers:
                 raise (ValueError if error.status < 500 else RuntimeError)(error.message) from None
 
     def _run(self, work: Callable[[ClusterFunctions], Coroutine[Any, Any, _Result]]) -> _Result:
-        """On the cluster's loop, but not in turn with its commands, which a function may use meanwhile."""
+        """Run `work` on the cluster's event loop, and return its result.
+
+        It does not take a turn among the cluster's commands, because a trigger's function may use those meanwhile.
+        """
         functions, loop = self._attach(self._current)
         return asyncio.run_coroutine_threadsafe(work(functions), loop).result()
 
     def _current(self, router: RouterTriggers) -> tuple[ClusterFunctions, asyncio.AbstractEventLoop]:
+        """Return the registry of functions and its event loop. A closed one, as after a reset, is replaced."""
         if self._running is None or self._running[0].is_closed:
             self._running = ClusterFunctions(router), asyncio.get_running_loop()
             router.on_close(self._running[0].close)
@@ -113,6 +151,7 @@ class Triggers:
 
 
 def _free_name(router: RouterClient, stream: str, function: object) -> str:
+    """Derive a name from the function's, with a number if a mapping of the stream already uses it."""
     name = attachment.function_name_for(getattr(function, "__name__", type(function).__name__))
     taken = set(map(attachment.function_of, MappingClient(router).listed(EventSourceArn=stream)))
     names = (f"{name}-{number}" if number > 1 else name for number in count(1))

@@ -1,4 +1,7 @@
-"""`python -m trizone.unittest` is `python -m unittest` on Trizone. See docs/using/existing-tests.md."""
+"""Runs `python -m unittest` with all DynamoDB calls sent to a temporary Trizone.
+
+Run it as `python -m trizone.unittest`. See docs/using/existing-tests.md.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,14 @@ __all__ = ["main"]
 
 
 def main() -> None:
-    """Run the tests that the command line names, and exit as unittest does."""
+    """Run the tests that the command line names, and exit as unittest does.
+
+    It takes unittest's arguments, and two more. `--trizone-reset` deletes the tables of each test when it ends.
+    `--trizone-seed FOLDER` also loads that folder's files for each test.
+
+    Raises:
+        SystemExit: Always, with unittest's exit code, or with a message if the seed cannot be used.
+    """
     parser = argparse.ArgumentParser("python -m trizone.unittest", add_help=False, allow_abbrev=False)
     parser.add_argument("--trizone-reset", action="store_true", help="delete the tables of each test when it ends")
     parser.add_argument("--trizone-seed", metavar="FOLDER", type=os.path.abspath, help="load its files for each test")
@@ -35,14 +45,18 @@ def main() -> None:
 
 
 def _runner(run: SuiteRun, *, resets: bool) -> type[unittest.TextTestRunner]:
-    current_test = ExitStack()
+    """Return a runner class that ends each test's faults, and adds its last requests to a failure's report.
+
+    With `resets`, it also deletes the tables that a test has created.
+    """
+    current_test = ExitStack()  # the clean-ups of the running test
 
     class Result(unittest.TextTestResult):
         def startTestRun(self) -> None:  # noqa: N802
             run.set_endpoint_variables()
 
         def startTest(self, test: unittest.TestCase) -> None:  # noqa: N802
-            run.take_latest()
+            run.take_latest()  # discard the requests from before this test
             if resets:
                 current_test.enter_context(run.tables.temporary_tables())
             current_test.callback(run.end_faults, test.id())
