@@ -36,7 +36,7 @@ from trizone.replicator.catalog import RegionCatalog, change_table
 from trizone.replicator.exchange import AdvertisedTables, ExchangeCache
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.shared_settings import with_answer, with_newer_settings, with_request_served
-from trizone.replicator.strong.founding import JournalFounding
+from trizone.replicator.strong.bootstrap import JournalFounding
 from trizone.replicator.tombstones import Tombstones
 
 LOST_SECONDS: Final = 60.0

@@ -33,8 +33,8 @@ from trizone.replicator.link import Link, LinkKey, wanted_links
 from trizone.replicator.membership import RegionMembership
 from trizone.replicator.peers import PeerRegions
 from trizone.replicator.status import TableLink
+from trizone.replicator.strong.bootstrap import JournalFounding
 from trizone.replicator.strong.context import JournalContext
-from trizone.replicator.strong.founding import JournalFounding
 from trizone.replicator.strong.host import JournalHost
 
 SCRUB_CHECK_INTERVAL_S: Final = 5.0

@@ -15,7 +15,7 @@ from tests.simulation.scenarios.strong import StrongPlan, run_strong
 from trizone.replicator.strong import store
 from trizone.replicator.strong.admission import JournalAdmission
 from trizone.replicator.strong.applier import JournalApplier
-from trizone.replicator.strong.founding import JournalFounding
+from trizone.replicator.strong.bootstrap import JournalFounding
 from trizone.replicator.strong.journal import OwnedJournal
 from trizone.replicator.strong.log import JournalLog
 from trizone.replicator.strong.voter import JournalVoter
