@@ -13,7 +13,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.regions import PRESENT, replica_of
 from trizone.dynamo.table import Table
 
-TRIES_MAX: Final = 5
+ATTEMPTS_MAX: Final = 5
 """Maximum attempts at a request while the table keeps changing."""
 
 R = TypeVar("R")
@@ -48,18 +48,18 @@ class ApplyCatalog(Protocol):
         ...
 
 
-def named_table(topology: Topology, own: str, name: regions_pb2.TableName) -> Table:
+def named_table(topology: Topology, own_region: str, name: regions_pb2.TableName) -> Table:
     """The table that a request of another region means. Raises NotInRegionError."""
-    if name.to_region != own:
-        raise NotInRegionError(f"This is region {own}, not {name.to_region}")
+    if name.to_region != own_region:
+        raise NotInRegionError(f"This is region {own_region}, not {name.to_region}")
     table = topology.table_named(name.table)
     if table is None or not table.region or table.status in ("CREATING", "DELETING"):
-        raise NotInRegionError(f"Region {own} has no global table {name.table} yet")
-    mine, theirs = replica_of(table, own), replica_of(table, name.region)
+        raise NotInRegionError(f"Region {own_region} has no global table {name.table} yet")
+    mine, theirs = replica_of(table, own_region), replica_of(table, name.region)
     if mine is None or mine.since != name.since or mine.state not in PRESENT:
-        raise NotInRegionError(f"Table {name.table} in region {own} is not the replica that {name.region} means")
+        raise NotInRegionError(f"Table {name.table} in region {own_region} is not the replica that {name.region} means")
     if theirs is None or theirs.since != name.life or theirs.state not in PRESENT:
-        raise NotInRegionError(f"Region {name.region} is no replica of table {name.table} that {own} knows of")
+        raise NotInRegionError(f"Region {name.region} is no replica of table {name.table} that {own_region} knows of")
     return table
 
 
@@ -73,16 +73,16 @@ class RegionApplier:
 
     async def apply(self, request: regions_pb2.ApplyRequest) -> regions_pb2.ApplyReply:
         """Apply the changes of one remote partition, and reply once they are durable here."""
-        return await self._until_planned(
+        return await self._with_retries(
             lambda: self._apply(request), lambda text: regions_pb2.ApplyReply(error_type="Passing", error=text)
         )
 
     async def mend(self, request: regions_pb2.MendRequest) -> regions_pb2.MendReply:
         """Apply repair rows from a comparison."""
-        return await self._until_planned(lambda: self._mend(request), lambda text: regions_pb2.MendReply(error=text))
+        return await self._with_retries(lambda: self._mend(request), lambda text: regions_pb2.MendReply(error=text))
 
-    async def _until_planned(self, work: Callable[[], Awaitable[R]], failed: Callable[[str], R]) -> R:
-        for _ in range(TRIES_MAX):
+    async def _with_retries(self, work: Callable[[], Awaitable[R]], error_reply: Callable[[str], R]) -> R:
+        for _ in range(ATTEMPTS_MAX):
             try:
                 return await work()
             except PartitionSplitError:
@@ -91,10 +91,10 @@ class RegionApplier:
                 await self._catalog.refresh()
             except NotInRegionError as error:
                 await self._catalog.refresh()
-                return failed(str(error))
+                return error_reply(str(error))
             except ApiError as error:
-                return failed(error.message)
-        return failed("The table's partitions or schema changed during every attempt")
+                return error_reply(error.message)
+        return error_reply("The table's partitions or schema changed during every attempt")
 
     async def _apply(self, request: regions_pb2.ApplyRequest) -> regions_pb2.ApplyReply:
         table = named_table(self._catalog.topology, self._region, request.table)
@@ -129,8 +129,8 @@ async def mend(
 ) -> regions_pb2.MendReply:
     """Write the rows that win conflict resolution. Raises ApiError."""
     calls = [
-        Call(table, some[0].key, storage_pb2.RegionalWrite(rows=some, read_ms=read_ms))
-        for some in by_partition(topology, table, rows)
+        Call(table, group[0].key, storage_pb2.RegionalWrite(rows=group, read_ms=read_ms))
+        for group in by_partition(topology, table, rows)
     ]
     reply = regions_pb2.MendReply()
     for result in await requests.call_all(calls):
@@ -147,11 +147,11 @@ def by_partition(
     topology: Topology, table: Table, rows: Iterable[storage_pb2.RegionalRow]
 ) -> list[list[storage_pb2.RegionalRow]]:
     """The rows of each partition here, in their order. Raises NotInRegionError."""
-    found: dict[int, list[storage_pb2.RegionalRow]] = {}
+    groups: dict[int, list[storage_pb2.RegionalRow]] = {}
     for row in rows:
         try:
             partition = topology.partition_for(table.id, row.key)
         except LookupError as error:
             raise NotInRegionError(str(error)) from error
-        found.setdefault(partition.id, []).append(row)
-    return list(found.values())
+        groups.setdefault(partition.id, []).append(row)
+    return list(groups.values())

@@ -13,7 +13,7 @@ from trizone.dynamo.errors import unavailable
 from trizone.dynamo.table import Table, encode_table
 
 ATTEMPTS_MAX: Final = 20
-PAUSE_SECONDS: Final = 0.05
+RETRY_INTERVAL_S: Final = 0.05
 
 
 class RegionCatalog(CatalogClient):
@@ -63,7 +63,7 @@ async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Tabl
                 name, encode_table(changed), record.table.schema_version, record.version, inherits_key=True
             )
         except Conflict:
-            await asyncio.sleep(PAUSE_SECONDS)
+            await asyncio.sleep(RETRY_INTERVAL_S)
             await catalog.refresh()
             continue
         return catalog.topology.table_named(name)

@@ -33,11 +33,11 @@ CUT: Final = 16
 """A differing range is split into this many parts."""
 SMALL_ITEMS: Final = 200
 """A range with at most this many items is repaired as a whole."""
-AGAIN_SECONDS: Final = 1.0
-SLOWER_PEER: Final = 4
+RECHECK_DELAY_S: Final = 1.0
+PEER_SLOWDOWN_MAX: Final = 4
 """The other region may take this many times as long for its checksums, on top of the usual timeout."""
 _ALL_STAMPS: Final = 1 << 64
-_HASHES: Final = 1 << 8 * HASH_SIZE
+_HASH_COUNT: Final = 1 << 8 * HASH_SIZE
 _MODULUS: Final = 1 << 128
 
 _Rows = Sequence[storage_pb2.RegionalRow]
@@ -63,7 +63,7 @@ class HashRange:
         return regions_pb2.Range(low=self.low.to_bytes(HASH_SIZE, "big"), high=self.high.to_bytes(HASH_SIZE, "big"))
 
 
-WHOLE: Final = HashRange(0, _HASHES - 1)
+WHOLE: Final = HashRange(0, _HASH_COUNT - 1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,11 +83,11 @@ class _Repair:
 
     async def mend(self, rows: _Rows, write: Callable[[_Rows], Awaitable[int]]) -> int:
         """Write the rows, and return how many won."""
-        old = [row for row in rows if row.stamp <= self.delivered]
-        new = [row for row in rows if row.stamp > self.delivered]
-        won = await write(old) if old else 0
+        delivered_rows = [row for row in rows if row.stamp <= self.delivered]
+        recent_rows = [row for row in rows if row.stamp > self.delivered]
+        won = await write(delivered_rows) if delivered_rows else 0
         self.diverged += won
-        return won + (await write(new) if new else 0)
+        return won + (await write(recent_rows) if recent_rows else 0)
 
 
 class Comparer:
@@ -103,7 +103,7 @@ class Comparer:
         delivered: Callable[[Table], Awaitable[int]],
     ) -> None:
         """`delivered` is `Horizon.delivered`."""
-        self._delivered = delivered
+        self._delivered_stamp = delivered
         self._region = region
         self._topology = topology
         self._requests = requests
@@ -112,7 +112,7 @@ class Comparer:
 
     # --- requests from other regions ---
 
-    async def tell_digest(self, request: regions_pb2.DigestRequest) -> regions_pb2.DigestReply:
+    async def serve_digest(self, request: regions_pb2.DigestRequest) -> regions_pb2.DigestReply:
         """Regions/Digest."""
         reply = regions_pb2.DigestReply()
         try:
@@ -125,7 +125,7 @@ class Comparer:
             return regions_pb2.DigestReply(error=str(error))
         return reply
 
-    async def tell_rows(self, request: regions_pb2.RowsRequest) -> regions_pb2.RowsReply:
+    async def serve_rows(self, request: regions_pb2.RowsRequest) -> regions_pb2.RowsReply:
         """Regions/Rows."""
         try:
             table = named_table(self._topology(), self._region, request.table)
@@ -166,26 +166,26 @@ class Comparer:
     async def _compare(
         self, table: Table, name: regions_pb2.TableName, result: regions_pb2.Comparison, repair: _Repair
     ) -> None:
-        waiting = await self._differing(table, name, WHOLE.cut(FIRST_RANGES), result, count=True)
+        to_split = await self._differing_ranges(table, name, WHOLE.cut(FIRST_RANGES), result, count=True)
         small: list[HashRange] = []
-        while waiting:
-            range_, items = waiting.pop(0)
+        while to_split:
+            range_, items = to_split.pop(0)
             parts = range_.cut(CUT) if items > SMALL_ITEMS else []
             if len(parts) > 1:
-                waiting += await self._differing(table, name, parts, result)
+                to_split += await self._differing_ranges(table, name, parts, result)
             else:
                 small.append(range_)
         if not small:
             return
-        await self._sleep(AGAIN_SECONDS)
-        if differing := await self._differing(table, name, small, result):
+        await self._sleep(RECHECK_DELAY_S)
+        if differing := await self._differing_ranges(table, name, small, result):
             with contextlib.suppress(ApiError, PeerError):  # then every repair counts
-                repair.delivered = await self._delivered(table)
+                repair.delivered = await self._delivered_stamp(table)
         for range_, _ in differing:
             result.differing += 1
             await self._mend(table, name, range_, result, repair)
 
-    async def _differing(
+    async def _differing_ranges(
         self,
         table: Table,
         name: regions_pb2.TableName,
@@ -199,19 +199,19 @@ class Comparer:
         request = regions_pb2.DigestRequest(table=name, ranges=wire)
         now = asyncio.get_running_loop().time
         began, own = now(), [await self._sum_here(table, each) for each in wire]
-        seconds = CALL_TIMEOUT_S + SLOWER_PEER * (now() - began)
-        reply = await self._peers.call(name.to_region, "Digest", request, regions_pb2.DigestReply, seconds)
+        timeout_s = CALL_TIMEOUT_S + PEER_SLOWDOWN_MAX * (now() - began)
+        reply = await self._peers.call(name.to_region, "Digest", request, regions_pb2.DigestReply, timeout_s)
         if reply.error or len(reply.sums) != len(ranges):
             raise PeerError(reply.error or f"Region {name.to_region} left ranges out")
-        found = []
+        differing = []
         for range_, here, sum_, items in zip(ranges, own, reply.sums, reply.items, strict=True):
             result.ranges += 1
             if count:
                 result.items_here += here.items
                 result.items_there += items
             if here != RangeSum(sum_, items):
-                found.append((range_, max(items, here.items)))
-        return found
+                differing.append((range_, max(items, here.items)))
+        return differing
 
     async def _sum_here(self, table: Table, range_: regions_pb2.Range) -> RangeSum:
         async def sum_of(partition: Partition) -> tuple[int, int]:

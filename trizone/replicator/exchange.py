@@ -30,58 +30,61 @@ class ExchangeCache:
     """Caches the tables last received from each region, and which were sent to it."""
 
     def __init__(self) -> None:
-        self._tables: dict[str, tuple[bytes, Mapping[str, Table]]] = {}
-        self._told: dict[str, bytes] = {}
+        self._received: dict[str, tuple[bytes, Mapping[str, Table]]] = {}
+        self._sent_hashes: dict[str, bytes] = {}
 
-    # --- asking ---
+    # --- as the caller ---
 
-    def request(self, own: str, region: str, told: AdvertisedTables) -> regions_pb2.ExchangeRequest:
+    def build_request(self, own_region: str, region: str, advertised: AdvertisedTables) -> regions_pb2.ExchangeRequest:
         """Build the request for another region."""
-        left_out = self._told.get(region) == told.hash
+        is_omitted = self._sent_hashes.get(region) == advertised.hash
+        cached_hash, _ = self._received.get(region, (b"", {}))
         return regions_pb2.ExchangeRequest(
-            region=own,
+            region=own_region,
             to_region=region,
-            tables=[] if left_out else told.states,
-            hash=told.hash,
-            left_out=left_out,
-            known_hash=self._tables.get(region, (b"", {}))[0],
+            tables=[] if is_omitted else advertised.states,
+            hash=advertised.hash,
+            left_out=is_omitted,
+            known_hash=cached_hash,
         )
 
-    def answered(
-        self, region: str, told: AdvertisedTables, reply: regions_pb2.ExchangeReply
+    def receive_reply(
+        self, region: str, advertised: AdvertisedTables, reply: regions_pb2.ExchangeReply
     ) -> Mapping[str, Table] | None:
         """The other region's tables according to its reply, or None if they are unavailable."""
         if reply.not_known or reply.error:
-            self._told.pop(region, None)
+            self._sent_hashes.pop(region, None)
         else:
-            self._told[region] = told.hash
-        return self._take(region, reply.tables, reply.hash, left_out=reply.left_out) if reply.known else None
+            self._sent_hashes[region] = advertised.hash
+        if not reply.known:
+            return None
+        return self._decode_or_recall(region, reply.tables, reply.hash, is_omitted=reply.left_out)
 
-    # --- answering ---
+    # --- as the callee ---
 
-    def asked(self, request: regions_pb2.ExchangeRequest) -> Mapping[str, Table] | None:
+    def receive_request(self, request: regions_pb2.ExchangeRequest) -> Mapping[str, Table] | None:
         """The asking region's tables; None if it left them out and they are not known."""
-        return self._take(request.region, request.tables, request.hash, left_out=request.left_out)
+        return self._decode_or_recall(request.region, request.tables, request.hash, is_omitted=request.left_out)
 
-    def reply(
-        self, request: regions_pb2.ExchangeRequest, told: AdvertisedTables, **members: bool | str
+    def build_reply(
+        self, request: regions_pb2.ExchangeRequest, advertised: AdvertisedTables, **fields: bool | str
     ) -> regions_pb2.ExchangeReply:
         """Build the reply."""
-        left_out = request.known_hash == told.hash
+        is_omitted = request.known_hash == advertised.hash
         return regions_pb2.ExchangeReply(
             known=True,
-            tables=[] if left_out else told.states,
-            hash=told.hash,
-            left_out=left_out,
-            **members,  # type: ignore[arg-type]
+            tables=[] if is_omitted else advertised.states,
+            hash=advertised.hash,
+            left_out=is_omitted,
+            **fields,  # type: ignore[arg-type]
         )
 
-    def _take(
-        self, region: str, states: Iterable[regions_pb2.TableState], hash_: bytes, *, left_out: bool
+    def _decode_or_recall(
+        self, region: str, states: Iterable[regions_pb2.TableState], hash_: bytes, *, is_omitted: bool
     ) -> Mapping[str, Table] | None:
-        if left_out:
-            known, tables = self._tables.get(region, (b"", {}))
-            return tables if known == hash_ else None
-        found = {state.name: decode_table(state.definition) for state in states}
-        self._tables[region] = (hash_, found)
-        return found
+        if is_omitted:
+            cached_hash, tables = self._received.get(region, (b"", {}))
+            return tables if cached_hash == hash_ else None
+        tables = {state.name: decode_table(state.definition) for state in states}
+        self._received[region] = (hash_, tables)
+        return tables

@@ -26,9 +26,9 @@ from trizone.dynamo.table import Table
 from trizone.replicator.apply import NotInRegionError, named_table
 from trizone.replicator.peers import PeerError, PeerRegions
 
-ROUND_SECONDS_MAX: Final = 30.0
-ROUNDS_PER_DELAY: Final = 10
-SETTLE_SECONDS: Final = 1.0
+ROUND_INTERVAL_MAX_S: Final = 30.0
+ROUNDS_PER_RETENTION: Final = 10
+SETTLE_DELAY_S: Final = 1.0
 """Enough for a partition to apply an entry and to record what a region has confirmed."""
 SLICES_MAX: Final = 1_000
 """Maximum delete requests per partition and round. The next round continues from there."""
@@ -71,24 +71,24 @@ class Horizon:
         requests: HorizonCaller,
         peers: PeerRegions,
         clock: Clock,
-        delay: float,
-        equal: Callable[[Table], bool],
+        retention_s: float,
+        has_compared_equal: Callable[[Table], bool],
     ) -> None:
         self._region = region
         self._catalog = catalog
         self._requests = requests
         self._peers = peers
         self._clock = clock
-        self._delay = delay
-        self._equal = equal
-        self._found: dict[int, deque[tuple[float, int]]] = {}  # (time, stamp) pairs by table
+        self._retention_s = retention_s
+        self._has_compared_equal = has_compared_equal
+        self._horizons: dict[int, deque[tuple[float, int]]] = {}  # (time, stamp) pairs by table
 
     @property
-    def pause(self) -> float:
+    def interval_s(self) -> float:
         """Seconds between two rounds."""
-        return min(ROUND_SECONDS_MAX, self._delay / ROUNDS_PER_DELAY)
+        return min(ROUND_INTERVAL_MAX_S, self._retention_s / ROUNDS_PER_RETENTION)
 
-    async def tell(self, request: regions_pb2.HorizonRequest) -> regions_pb2.HorizonReply:
+    async def serve(self, request: regions_pb2.HorizonRequest) -> regions_pb2.HorizonReply:
         """Regions/Horizon."""
         try:
             table = named_table(self._catalog.topology, self._region, request.table)
@@ -103,30 +103,30 @@ class Horizon:
         """Look at every table once."""
         for table in filter(is_global, self._catalog.global_tables()):
             try:
-                await self._round(table)
+                await self._collect(table)
             except (ApiError, PeerError) as error:
                 _log.debug("tombstones of table %s stay: %s", table.name, error)
 
-    async def _round(self, table: Table) -> None:
+    async def _collect(self, table: Table) -> None:
         now = self._clock.boottime()
-        settle_ms = int((self._clock.wall() - self._delay / 2) * 1000)
-        _, tombstones = await self._settled_here(table, 0)
-        if not tombstones:
+        settle_ms = int((self._clock.wall() - self._retention_s / 2) * 1000)
+        _, has_tombstones = await self._settled_here(table, 0)
+        if not has_tombstones:
             return
-        everywhere = await self._settled_everywhere(table, settle_ms)
-        found = self._found.setdefault(table.id, deque())
-        found.append((now, everywhere))
+        horizon = await self._settled_everywhere(table, settle_ms)
+        horizons = self._horizons.setdefault(table.id, deque())
+        horizons.append((now, horizon))
         stamp = 0
-        while found and now - found[0][0] >= self._delay:
-            stamp = max(stamp, found.popleft()[1])
+        while horizons and now - horizons[0][0] >= self._retention_s:
+            stamp = max(stamp, horizons.popleft()[1])
         if stamp:
-            await self._let_go(table, stamp, orphans=not readers_of(table) or self._equal(table))
+            await self._drop_tombstones(table, stamp, orphans=not readers_of(table) or self._has_compared_equal(table))
 
     async def delivered(self, table: Table) -> int:
         """A recent stamp up to which replication has delivered every write everywhere. Raises ApiError, PeerError."""
         settle_ms = int(self._clock.wall() * 1000)
         await self._settled_everywhere(table, settle_ms)  # this advances the clocks of idle partitions
-        await asyncio.sleep(SETTLE_SECONDS)
+        await asyncio.sleep(SETTLE_DELAY_S)
         return await self._settled_everywhere(table, settle_ms)
 
     async def _settled_everywhere(self, table: Table, settle_ms: int) -> int:
@@ -139,7 +139,7 @@ class Horizon:
     async def _settled_here(self, table: Table, settle_ms: int) -> tuple[dict[str, int], bool]:
         """The stamp up to which each other region has this region's writes, and whether there are tombstones."""
         settled: dict[str, int] = {}
-        tombstones = False
+        has_tombstones = False
         # A table that has lost all its other regions still says whether it holds tombstones.
         regions = [(replica.region, replica.number) for replica in readers_of(table)] or [("", 0)]
         for region, number in regions:
@@ -147,10 +147,10 @@ class Horizon:
                 read = storage_pb2.ReadRegion(number=number, settle_ms=settle_ms)
                 reply = await self._requests.call(Call.to(partition, table, read))
                 state = reply.region
-                tombstones = tombstones or state.tombstones
+                has_tombstones = has_tombstones or state.tombstones
                 if region:
                     settled[region] = min(settled.get(region, state.settled), state.settled)
-        return settled, tombstones
+        return settled, has_tombstones
 
     async def _settled_there(self, table: Table, region: str, settle_ms: int) -> list[int]:
         theirs, own = replica_of(table, region), replica_of(table, self._region)
@@ -171,7 +171,7 @@ class Horizon:
             raise PeerError(reply.error)
         return [each.stamp for each in reply.settled] or [0]
 
-    async def _let_go(self, table: Table, stamp: int, *, orphans: bool) -> None:
+    async def _drop_tombstones(self, table: Table, stamp: int, *, orphans: bool) -> None:
         for partition in self._catalog.topology.partitions_of(table.id):
             for _ in range(SLICES_MAX):
                 drop = storage_pb2.DropTombstones(stamp=stamp, orphans=orphans)

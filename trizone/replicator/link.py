@@ -21,17 +21,17 @@ from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.status import LinkState
 
-WAIT_MS: Final = 1_000
-STANDBY_SECONDS: Final = 1.0
+LONG_POLL_MS: Final = 1_000
+STANDBY_INTERVAL_S: Final = 1.0
 """How often a replicator that stands by asks whether it is needed."""
-PAUSE_SECONDS: Final = 0.2
-PAUSE_SECONDS_MAX: Final = 2.0
+BACKOFF_STEP_S: Final = 0.2
+BACKOFF_MAX_S: Final = 2.0
 """Upper limit of the backoff after failures."""
-PARKED_SECONDS: Final = 1.0
-CHANGED_SECONDS: Final = 0.1
-WAITS_SECONDS: Final = 0.02
+PARKED_INTERVAL_S: Final = 1.0
+STALE_RETRY_INTERVAL_S: Final = 0.1
+BLOCKED_RETRY_INTERVAL_S: Final = 0.02
 """Delay before resending changes that a transaction blocked."""
-STATE_SECONDS: Final = 1.0
+BACKLOG_POLL_INTERVAL_S: Final = 1.0
 """How often the leader is polled for the backlog."""
 AHEAD: Final = "RegionalChangeAhead"
 
@@ -92,10 +92,10 @@ class Link:
         self.state = LinkState()
         self._host = host
         self._sleep = sleep
-        self._taken = 0
+        self._delivered_position = 0
         self._failures = 0
-        self._sealed = False
-        self._state_at = 0.0
+        self._has_seen_seal = False
+        self._backlog_polled_at = 0.0
 
     async def run(self) -> None:
         """Carry changes until cancelled."""
@@ -104,12 +104,12 @@ class Link:
                 await self._sleep(await self._step())
                 self._failures = 0
             except StalePlanError:  # the table changed or the partition split: a newer view comes by itself
-                await self._sleep(CHANGED_SECONDS)
+                await self._sleep(STALE_RETRY_INTERVAL_S)
             except (ApiError, PeerError, LinkError) as error:
-                self._failed(str(error))
-                await self._sleep(min(PAUSE_SECONDS_MAX, PAUSE_SECONDS * self._failures))
+                self._record_failure(str(error))
+                await self._sleep(min(BACKOFF_MAX_S, BACKOFF_STEP_S * self._failures))
 
-    def _failed(self, reason: str) -> None:
+    def _record_failure(self, reason: str) -> None:
         self._failures += 1
         if reason != self.state.last_error:
             _log.info("partition %d to %s: %s", self.key.partition, self.key.region, reason)
@@ -117,15 +117,15 @@ class Link:
 
     async def _step(self) -> float:
         """Read and send one batch, and return the delay before the next. Raises ApiError, PeerError, LinkError."""
-        table, partition = self._table()
-        if partition.state is PartitionState.SEALED and not self._sealed:
-            self._sealed = True
+        table, partition = self._table_and_partition()
+        if partition.state is PartitionState.SEALED and not self._has_seen_seal:
+            self._has_seen_seal = True
             self._host.update_links()
         read = storage_pb2.ReadChanges(
             number=self.key.number,
-            after=self._taken,
-            confirmed=self._taken,
-            wait_ms=WAIT_MS,
+            after=self._delivered_position,
+            confirmed=self._delivered_position,
+            wait_ms=LONG_POLL_MS,
             reader=self._host.reader,
             expect_active=partition.state is PartitionState.ACTIVE,
         )
@@ -137,15 +137,15 @@ class Link:
         if changes.cut_off or changes.busy:
             self.state.filled = self.state.filled or changes.filled
             self.state.waiting = self.state.waiting_since_ms = 0
-            return STANDBY_SECONDS
-        await self._ask_state(table, partition)
+            return STANDBY_INTERVAL_S
+        await self._poll_backlog(table, partition)
         if changes.rows:
             await self._send(table, changes)
-        self._taken = max(self._taken, changes.next)
+        self._delivered_position = max(self._delivered_position, changes.next)
         self.state.filled = self.state.filled or changes.filled
         return 0.0
 
-    def _table(self) -> tuple[Table, Partition]:
+    def _table_and_partition(self) -> tuple[Table, Partition]:
         """The table and the partition as they are now."""
         topology = self._host.topology
         table, partition = topology.live_table(self.key.table), topology.partition(self.key.partition)
@@ -153,12 +153,12 @@ class Link:
             raise LinkError("The table is gone")
         return table, partition
 
-    async def _ask_state(self, table: Table, partition: Partition) -> None:
+    async def _poll_backlog(self, table: Table, partition: Partition) -> None:
         now = self._host.clock.boottime()
-        if now - self._state_at < STATE_SECONDS:
+        if now - self._backlog_polled_at < BACKLOG_POLL_INTERVAL_S:
             return
-        self._state_at = now
-        read = storage_pb2.ReadRegion(number=self.key.number, taken=self._taken)
+        self._backlog_polled_at = now
+        read = storage_pb2.ReadRegion(number=self.key.number, taken=self._delivered_position)
         reply = await self._host.requests.call(Call.to(partition, table, read))
         if reply.HasField("region"):
             self.state.waiting = reply.region.waiting
@@ -184,18 +184,18 @@ class Link:
             request.rows.extend(rows)
             reply = await self._host.peers.call(self.key.region, "Apply", request, regions_pb2.ApplyReply)
             if reply.error:
-                await self._refused(reply)
+                await self._park_or_raise(reply)
                 continue
             self.state.parked = False
             self.state.won += reply.won
             self.state.conflicts += reply.lost
-            left = [row for row in rows if row.position > reply.taken]
-            self.state.sent += len(rows) - len(left)
-            rows = left
+            remaining = [row for row in rows if row.position > reply.taken]
+            self.state.sent += len(rows) - len(remaining)
+            rows = remaining
             if rows:
-                await self._sleep(WAITS_SECONDS)
+                await self._sleep(BLOCKED_RETRY_INTERVAL_S)
 
-    async def _refused(self, reply: regions_pb2.ApplyReply) -> None:
+    async def _park_or_raise(self, reply: regions_pb2.ApplyReply) -> None:
         """Wait where the region's clock has to catch up. Raises LinkError for all else."""
         if reply.error_type != AHEAD:
             raise LinkError(reply.error)
@@ -203,7 +203,7 @@ class Link:
             _log.error("partition %d to %s is parked: %s", self.key.partition, self.key.region, reply.error)
         self.state.parked = True
         self.state.failed(reply.error, self._host.clock.wall())
-        await self._sleep(PARKED_SECONDS)
+        await self._sleep(PARKED_INTERVAL_S)
 
 
 def wanted_links(

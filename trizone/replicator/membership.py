@@ -36,16 +36,16 @@ from trizone.replicator.catalog import RegionCatalog, change_table
 from trizone.replicator.exchange import AdvertisedTables, ExchangeCache
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.shared_settings import with_answer, with_newer_settings, with_request_served
-from trizone.replicator.strong.bootstrap import JournalFounding
+from trizone.replicator.strong.bootstrap import JournalBootstrap
 from trizone.replicator.tombstones import Tombstones
 
-LOST_SECONDS: Final = 60.0
+LOST_TIMEOUT_S: Final = 60.0
 """A reachable region that lacks its replica for this long has lost it. Its entry does not order a deletion, so if the
 table reappears, the region keeps it as a local table.
 """
-EXCHANGE_SECONDS: Final = 3.0
+EXCHANGE_TIMEOUT_S: Final = 3.0
 """Timeout of one exchange. Regions are contacted in turn, so a slow one delays the rest."""
-FORGET_SECONDS: Final = 30.0
+REMOVAL_TIMEOUT_S: Final = 30.0
 """How long an unreachable removed region is shown as being deleted."""
 
 _log = logging.getLogger(__name__)
@@ -65,25 +65,25 @@ class RegionMembership:
         peers: PeerRegions,
         clock: Clock,
         *,
-        items: Callable[[Table], Awaitable[int]],
-        filled: Callable[[Table, RegionReplica], bool],
-        cut_off: Callable[[Table, RegionReplica], bool],
-        founding: JournalFounding,
+        count_items: Callable[[Table], Awaitable[int]],
+        is_filled: Callable[[Table, RegionReplica], bool],
+        is_cut_off: Callable[[Table, RegionReplica], bool],
+        bootstrap: JournalBootstrap,
     ) -> None:
-        self._founding = founding
+        self._bootstrap = bootstrap
         self._region = region
         self._catalog = catalog
         self._peers = peers
         self._clock = clock
-        self._time = RunningTime(clock, FORGET_SECONDS / 2)
-        self._items = items
-        self._filled = filled
-        self._cut_off = cut_off
-        self._since: dict[tuple[str, str, int], float] = {}
+        self._time = RunningTime(clock, REMOVAL_TIMEOUT_S / 2)
+        self._count_items = count_items
+        self._is_filled = is_filled
+        self._is_cut_off = is_cut_off
+        self._waiting_since: dict[tuple[str, str, int], float] = {}
         self._logged_errors: dict[str, str] = {}
         self.tombstones = Tombstones(region, catalog, peers, clock)
-        self._heard = ExchangeCache()
-        self._told_at: tuple[tuple[int, int], AdvertisedTables] | None = None
+        self._cache = ExchangeCache()
+        self._advertised_cache: tuple[tuple[int, int], AdvertisedTables] | None = None
 
     # --- requests from other regions ---
 
@@ -99,38 +99,38 @@ class RegionMembership:
             return regions_pb2.ExchangeReply(error=f"This is region {self._region}, not {request.to_region}")
         if not self._catalog.known:
             return regions_pb2.ExchangeReply()
-        theirs = self._heard.asked(request)
-        if theirs is None:
-            return self._heard.reply(request, self._told(), not_known=True)
+        remote_tables = self._cache.receive_request(request)
+        if remote_tables is None:
+            return self._cache.build_reply(request, self._advertised(), not_known=True)
         error = ""
         try:
-            await self._take_over(request.region, theirs)
+            await self._merge_tables(request.region, remote_tables)
         except ApiError as failure:
             error = failure.message
-        return self._heard.reply(request, self._told(), error=error)
+        return self._cache.build_reply(request, self._advertised(), error=error)
 
     async def join(self, request: regions_pb2.JoinRequest) -> regions_pb2.JoinReply:
         """Regions/Join."""
-        told = decode_table(request.definition)
-        if told.journal is None or request.to_region != self._region:
-            return await self._join(request, told)
-        if told.journal.witness != self._region and (reply := await self._join(request, told)).error:
+        remote = decode_table(request.definition)
+        if remote.journal is None or request.to_region != self._region:
+            return await self._create_replica(request, remote)
+        if remote.journal.witness != self._region and (reply := await self._create_replica(request, remote)).error:
             return reply
-        return await self._founding.join(told)
+        return await self._bootstrap.join(remote)
 
-    async def _join(self, request: regions_pb2.JoinRequest, told: Table) -> regions_pb2.JoinReply:
-        entry = replica_of(told, self._region)
+    async def _create_replica(self, request: regions_pb2.JoinRequest, remote: Table) -> regions_pb2.JoinReply:
+        entry = replica_of(remote, self._region)
         if request.to_region != self._region or entry is None or entry.state not in PRESENT:
             return regions_pb2.JoinReply(refused=True, error=f"Region {self._region} is not asked to join")
         await self._catalog.refresh()
         if not self._catalog.known:
             return regions_pb2.JoinReply(error=f"Region {self._region} has no catalog yet")
-        here = self._catalog.topology.table_named(told.name)
-        table = joined(told, self._region, entry)
-        if here is not None:
-            if can_be_adopted(here, told):
-                return await self._adopt(here, table)
-            return _joined_before(here, entry)
+        local = self._catalog.topology.table_named(remote.name)
+        table = joined(remote, self._region, entry)
+        if local is not None:
+            if can_be_adopted(local, remote):
+                return await self._adopt(local, table)
+            return _reply_for_existing_table(local, entry)
         now = self._clock.wall()
         # With the source's label, a replica that is added again would have the ARN of its predecessor's stream.
         streams = tuple(msgspec.structs.replace(stream, label=label_at(now), enabled=now) for stream in table.streams)
@@ -140,13 +140,13 @@ class RegionMembership:
             )
         except ApiError as error:
             return regions_pb2.JoinReply(error=error.message)
-        _log.info("table %s is made here, as %s asked", told.name, request.region)
+        _log.info("table %s is made here, as %s asked", remote.name, request.region)
         return regions_pb2.JoinReply()
 
-    async def _adopt(self, here: Table, table: Table) -> regions_pb2.JoinReply:
+    async def _adopt(self, local: Table, table: Table) -> regions_pb2.JoinReply:
         """Turn an empty local table into a replica, as global tables version 2017.11.29 does."""
-        if await self._items(here):
-            return regions_pb2.JoinReply(refused=True, error=f"The table {here.name} in {self._region} is not empty")
+        if await self._count_items(local):
+            return regions_pb2.JoinReply(refused=True, error=f"The table {local.name} in {self._region} is not empty")
 
         def change(newest: Table) -> Table:
             if not can_be_adopted(newest, table):
@@ -154,17 +154,17 @@ class RegionMembership:
             own = replica_of(table, self._region)
             assert own is not None
             # Existing region numbers keep their meaning.
-            alone = msgspec.structs.replace(
+            sole_replica = msgspec.structs.replace(
                 newest,
                 region=self._region,
                 origins=newest.origins or (self._region, self._region),
                 replicas=(own,),
                 global_version=table.global_version,
             )
-            return with_entries(alone, table.replicas)
+            return with_entries(sole_replica, table.replicas)
 
         try:
-            await change_table(self._catalog, here.name, change)
+            await change_table(self._catalog, local.name, change)
         except ApiError as error:
             return regions_pb2.JoinReply(error=error.message)
         return regions_pb2.JoinReply()
@@ -176,101 +176,101 @@ class RegionMembership:
         await self._catalog.refresh()
         if not self._catalog.known:
             return
-        heard = {}
+        tables_by_region = {}
         for region in self._peers.regions:
-            theirs = await self._exchange_with(region)
-            if theirs is not None:
-                heard[region] = theirs
+            remote_tables = await self._exchange_with(region)
+            if remote_tables is not None:
+                tables_by_region[region] = remote_tables
                 await self.tombstones.send(region)
             for table in self._catalog.global_tables():
                 try:
-                    await self._step(table, region, theirs)
+                    await self._advance_entry(table, region, remote_tables)
                 except ApiError as error:
                     _log.info("table %s: %s", table.name, error.message)
                 except PeerError as error:
                     _log.debug("table %s: %s", table.name, error)
-        await self._founding.round(heard, self.tombstones.pending)
+        await self._bootstrap.round(tables_by_region, self.tombstones.is_pending)
         for table in self._catalog.global_tables():
-            await self._leave(table)
+            await self._delete_if_removed(table)
         await self.tombstones.drop_delivered()
 
     async def _exchange_with(self, region: str) -> Mapping[str, Table] | None:
         """Another region's tables, or None if they are unavailable."""
-        told = self._told()
-        request = self._heard.request(self._region, region, told)
+        remote = self._advertised()
+        request = self._cache.build_request(self._region, region, remote)
         try:
-            reply = await self._peers.call(region, "Exchange", request, regions_pb2.ExchangeReply, EXCHANGE_SECONDS)
+            reply = await self._peers.call(region, "Exchange", request, regions_pb2.ExchangeReply, EXCHANGE_TIMEOUT_S)
         except PeerError:
             return None
         if reply.error:
             _log.info("region %s: %s", region, reply.error)
         if reply.known:
             self._catalog.region_levels[region] = reply.required_level
-        theirs = self._heard.answered(region, told, reply)
-        if theirs is None:
+        remote_tables = self._cache.receive_reply(region, remote, reply)
+        if remote_tables is None:
             return None
         try:
-            await self._take_over(region, theirs)
+            await self._merge_tables(region, remote_tables)
         except ApiError as error:
             _log.info("what region %s told cannot be taken over: %s", region, error.message)
-        return theirs
+        return remote_tables
 
-    def _told(self) -> AdvertisedTables:
+    def _advertised(self) -> AdvertisedTables:
         """This region's table definitions in wire form."""
-        at = self._catalog.topology.at
-        if self._told_at is None or self._told_at[0] != at:
-            self._told_at = (at, AdvertisedTables(self._catalog.advertised()))
-        return self._told_at[1]
+        catalog_version = self._catalog.topology.at
+        if self._advertised_cache is None or self._advertised_cache[0] != catalog_version:
+            self._advertised_cache = (catalog_version, AdvertisedTables(self._catalog.advertised()))
+        return self._advertised_cache[1]
 
-    async def _take_over(self, region: str, theirs: Mapping[str, Table]) -> None:
+    async def _merge_tables(self, region: str, remote_tables: Mapping[str, Table]) -> None:
         """Adopt newer state for the tables that both regions have."""
-        for name, told in theirs.items():
-            here = self._catalog.topology.table_named(name)
-            if here is None or not here.region or here.status != "ACTIVE" or told.region != region:
+        for name, remote in remote_tables.items():
+            local = self._catalog.topology.table_named(name)
+            if local is None or not local.region or local.status != "ACTIVE" or remote.region != region:
                 continue
-            if self._merged(told, here) != here:
-                await change_table(self._catalog, name, partial(self._merged, told))
+            if self._merged(remote, local) != local:
+                await change_table(self._catalog, name, partial(self._merged, remote))
 
-    def _merged(self, told: Table, here: Table) -> Table:
-        if not is_same_table(here, told):  # after a conflict, the name may belong to a new table
-            return here
-        here = with_newer_settings(with_entries(here, told.replicas), told)
+    def _merged(self, remote: Table, local: Table) -> Table:
+        if not is_same_table(local, remote):  # after a conflict, the name may belong to a new table
+            return local
+        local = with_newer_settings(with_entries(local, remote.replicas), remote)
         if not self._catalog.topology.enabled(Feature.STACKS):
-            return here
-        return with_answer(with_request_served(here, told, self._clock.wall()), told)
+            return local
+        return with_answer(with_request_served(local, remote, self._clock.wall()), remote)
 
-    async def _step(self, table: Table, region: str, theirs: Mapping[str, Table] | None) -> None:
+    async def _advance_entry(self, table: Table, region: str, remote_tables: Mapping[str, Table] | None) -> None:
         """The next step with one region of one table."""
         entry = replica_of(table, region)
         if entry is None or table.status != "ACTIVE" or (table.journal is not None and entry.state in PRESENT):
             return
-        there = None if theirs is None else theirs.get(table.name)
-        if there is not None and not is_same_table(table, there):
-            there = None
-        its_own = None if there is None else replica_of(there, region)
-        is_there = its_own is not None and its_own.since == entry.since
+        remote = None if remote_tables is None else remote_tables.get(table.name)
+        if remote is not None and not is_same_table(table, remote):
+            remote = None
+        remote_entry = None if remote is None else replica_of(remote, region)
+        has_joined = remote_entry is not None and remote_entry.since == entry.since
         match entry.state:
-            case "CREATING" if is_there:
+            case "CREATING" if has_joined:
                 await self._set_state(table, entry, "FILLING")
-            case "CREATING" if entry.by == self._region and theirs is not None:
-                await self._ask_to_join(table, entry)
-            case "FILLING" if is_there and self._filled(table, entry):
+            case "CREATING" if entry.by == self._region and remote_tables is not None:
+                await self._request_join(table, entry)
+            case "FILLING" if has_joined and self._is_filled(table, entry):
                 await self._set_state(table, entry, "ACTIVE")
-            case "FILLING" | "ACTIVE" if self._cut_off(table, entry):
-                await self._replace(table, entry, "CUT_OFF")
-            case "FILLING" | "ACTIVE" if theirs is not None:
-                await self._look_for_lost(table, entry, lost=there is None)
+            case "FILLING" | "ACTIVE" if self._is_cut_off(table, entry):
+                await self._supersede_entry(table, entry, "CUT_OFF")
+            case "FILLING" | "ACTIVE" if remote_tables is not None:
+                await self._cut_off_if_lost(table, entry, is_missing=remote is None)
             case "DELETING":
-                gone = theirs is not None and not is_there and (its_own is None or its_own.state not in PRESENT)
-                if (gone and there is None) or self._waited(table, entry, FORGET_SECONDS):
+                is_deleted_there = remote_tables is not None and remote is None
+                if is_deleted_there or self._has_waited(table, entry, REMOVAL_TIMEOUT_S):
                     await self._set_state(table, entry, "REMOVED")
 
-    async def _ask_to_join(self, table: Table, entry: RegionReplica) -> None:
-        if entry not in readers_of(table) or self.tombstones.pending(table.name, entry.region):
+    async def _request_join(self, table: Table, entry: RegionReplica) -> None:
+        if entry not in readers_of(table) or self.tombstones.is_pending(table.name, entry.region):
             return  # this table is being deleted, or the region still holds a replica of its predecessor
         if table.vector_indexes and self._catalog.region_levels[entry.region] < Feature.VECTOR_INDEXES:
             _log.error("table %s has no replica in %s, which is too old for vector indexes", table.name, entry.region)
-            await self._replace(table, entry, "CREATION_FAILED")
+            await self._supersede_entry(table, entry, "CREATION_FAILED")
             return
         request = regions_pb2.JoinRequest(
             region=self._region, to_region=entry.region, definition=encode_table(without_keys(table))
@@ -278,23 +278,23 @@ class RegionMembership:
         reply = await self._peers.call(entry.region, "Join", request, regions_pb2.JoinReply)
         if reply.refused:
             _log.error("table %s has no replica in %s: %s", table.name, entry.region, reply.error)
-            await self._replace(table, entry, "CREATION_FAILED")
+            await self._supersede_entry(table, entry, "CREATION_FAILED")
         elif reply.error:
             _log.info("table %s has no replica in %s yet: %s", table.name, entry.region, reply.error)
 
-    async def _look_for_lost(self, table: Table, entry: RegionReplica, *, lost: bool) -> None:
+    async def _cut_off_if_lost(self, table: Table, entry: RegionReplica, *, is_missing: bool) -> None:
         key = (table.name, entry.region, entry.since)
-        if not lost:
-            self._since.pop(key, None)
-        elif self._waited(table, entry, LOST_SECONDS):
+        if not is_missing:
+            self._waiting_since.pop(key, None)
+        elif self._has_waited(table, entry, LOST_TIMEOUT_S):
             _log.error("region %s has no table %s any more: it is no replica from now on", entry.region, table.name)
-            await self._replace(table, entry, "CUT_OFF")
+            await self._supersede_entry(table, entry, "CUT_OFF")
 
-    async def _leave(self, table: Table) -> None:
+    async def _delete_if_removed(self, table: Table) -> None:
         """Delete the table here if this region was removed from it."""
         own = replica_of(table, self._region)
-        never_started = ("CREATION_FAILED",) if table.journal is not None and not table.journal.voters else ()
-        if own is None or own.state not in ("DELETING", "REMOVED", *never_started) or table.status != "ACTIVE":
+        failed_bootstrap = ("CREATION_FAILED",) if table.journal is not None and not table.journal.voters else ()
+        if own is None or own.state not in ("DELETING", "REMOVED", *failed_bootstrap) or table.status != "ACTIVE":
             return
         record = self._catalog.topology.tables.get(table.id)
         if record is None or record.table.deleted_name:
@@ -309,10 +309,10 @@ class RegionMembership:
             return
         _log.info("table %s is deleted: this region is no replica of it any more", table.name)
 
-    def _waited(self, table: Table, entry: RegionReplica, seconds: float) -> bool:
+    def _has_waited(self, table: Table, entry: RegionReplica, timeout_s: float) -> bool:
         """Whether this process has seen the entry unchanged for the given time."""
         now = self._time.now()
-        return now - self._since.setdefault((table.name, entry.region, entry.since), now) >= seconds
+        return now - self._waiting_since.setdefault((table.name, entry.region, entry.since), now) >= timeout_s
 
     async def _set_state(self, table: Table, entry: RegionReplica, state: str) -> None:
         await change_table(
@@ -321,7 +321,7 @@ class RegionMembership:
             lambda newest: with_state(newest, entry.region, entry.since, state) if newest.region else newest,
         )
 
-    async def _replace(self, table: Table, entry: RegionReplica, state: str) -> None:
+    async def _supersede_entry(self, table: Table, entry: RegionReplica, state: str) -> None:
         """Replace a region's entry. Gossip spreads it to all regions."""
         now_ms = int(self._clock.wall() * 1000)
 
@@ -335,23 +335,23 @@ class RegionMembership:
         await change_table(self._catalog, table.name, change)
 
 
-def can_be_adopted(here: Table, told: Table) -> bool:
+def can_be_adopted(local: Table, remote: Table) -> bool:
     """Whether a local table can become a replica: only in version 2017.11.29, and if the definitions match."""
-    own = replica_of(here, here.region) if here.region else None
+    own = replica_of(local, local.region) if local.region else None
     return (
-        told.global_version == "2017.11.29"
-        and told.journal is None
-        and (not here.region or (own is not None and own.state == "CUT_OFF"))
-        and here.keys == told.keys
-        and here.stream is not None
-        and here.stream.view == "NEW_AND_OLD_IMAGES"
+        remote.global_version == "2017.11.29"
+        and remote.journal is None
+        and (not local.region or (own is not None and own.state == "CUT_OFF"))
+        and local.keys == remote.keys
+        and local.stream is not None
+        and local.stream.view == "NEW_AND_OLD_IMAGES"
     )
 
 
-def _joined_before(here: Table, entry: RegionReplica) -> regions_pb2.JoinReply:
-    own = replica_of(here, entry.region) if here.region else None
+def _reply_for_existing_table(local: Table, entry: RegionReplica) -> regions_pb2.JoinReply:
+    own = replica_of(local, entry.region) if local.region else None
     if own is not None and own.since == entry.since:
         return regions_pb2.JoinReply()
     if own is not None and own.state in ("DELETING", "REMOVED"):
         return regions_pb2.JoinReply(error=f"The table's former replica in {entry.region} is being deleted")
-    return regions_pb2.JoinReply(refused=True, error=f"Region {entry.region} has a table {here.name} of its own")
+    return regions_pb2.JoinReply(refused=True, error=f"Region {entry.region} has a table {local.name} of its own")

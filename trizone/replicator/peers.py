@@ -42,15 +42,15 @@ class PeerRegions:
         return list(self._addresses.get(region, []))
 
     async def call(
-        self, region: str, method: str, request: Message, kind: type[M], seconds: float = CALL_TIMEOUT_S
+        self, region: str, method: str, request: Message, reply_type: type[M], timeout_s: float = CALL_TIMEOUT_S
     ) -> M:
         """Call one of the region's replicators, starting with the last one that answered. Raises PeerError."""
         addresses = self._addresses.get(region, [])
         message, reason = request.SerializeToString(), "it is not among the settings"
         for address in list(addresses):
             try:
-                answer = await self._transport.call(address, f"Regions/{method}", message, seconds)
-                reply = kind()
+                answer = await self._transport.call(address, f"Regions/{method}", message, timeout_s)
+                reply = reply_type()
                 reply.ParseFromString(answer)
             except (TransportError, OSError, DecodeError) as error:
                 reason = str(error)

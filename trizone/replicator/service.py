@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from google.protobuf.message import Message
 
@@ -33,16 +33,24 @@ from trizone.replicator.link import Link, LinkKey, wanted_links
 from trizone.replicator.membership import RegionMembership
 from trizone.replicator.peers import PeerRegions
 from trizone.replicator.status import TableLink
-from trizone.replicator.strong.bootstrap import JournalFounding
+from trizone.replicator.strong.bootstrap import JournalBootstrap
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.host import JournalHost
 
 SCRUB_CHECK_INTERVAL_S: Final = 5.0
 """Maximum interval between checks for a due comparison."""
-SILENCE_SECONDS: Final = 2.0
+SILENCE_TIMEOUT_S: Final = 2.0
 """Timeout for a silent node with outstanding requests. It exceeds the long poll for changes."""
 
 Request = TypeVar("Request", bound=Message)
+
+
+class _LastComparison(NamedTuple):
+    """The outcome of the last comparison of one table with one region."""
+
+    at: float  # boot time; before the first comparison, when its interval began
+    membership_at: int  # the table's `_membership_changed_at` then; 0 if the comparison failed
+    is_equal: bool
 
 
 class Replicator:
@@ -56,12 +64,12 @@ class Replicator:
         self.peers = PeerRegions(transport, settings.peers)
         self.catalog = RegionCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds)
         self.catalog.region_levels = dict.fromkeys(self.peers.regions, 0)
-        self.requests = Executor(transport, self.catalog, clock, settings.cluster_id, silence=SILENCE_SECONDS)
+        self.requests = Executor(transport, self.catalog, clock, settings.cluster_id, silence=SILENCE_TIMEOUT_S)
         self._transport = transport
         self._links: dict[LinkKey, tuple[Link, asyncio.Task[None]]] = {}
         self._tasks = Tasks()
         self._server: Server | None = None
-        self._compared: dict[tuple[int, str], tuple[float, int, bool]] = {}
+        self._comparisons: dict[tuple[int, str], _LastComparison] = {}
         self._applier = RegionApplier(self.region, self.catalog, self.requests)
         self._comparer = Comparer(
             self.region, lambda: self.topology, self.requests, self.peers, asyncio.sleep, self._delivered
@@ -73,10 +81,10 @@ class Replicator:
             self.catalog,
             self.peers,
             clock,
-            items=self._items,
-            filled=self._filled,
-            cut_off=self._cut_off,
-            founding=JournalFounding(context, self.peers),
+            count_items=self._count_items,
+            is_filled=self._is_filled,
+            is_cut_off=self._is_cut_off,
+            bootstrap=JournalBootstrap(context, self.peers),
         )
         self.horizon = Horizon(
             self.region,
@@ -85,7 +93,7 @@ class Replicator:
             self.peers,
             clock,
             settings.tombstone_seconds,
-            self._equal,
+            self._has_compared_equal,
         )
 
     @property
@@ -110,8 +118,8 @@ class Replicator:
         self._server = await self._transport.serve(self.settings.listen, self._handlers())
         self._tasks.repeating("region_membership", self._membership_round, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_journals", self.journals.wake, lambda: self.settings.exchange_interval)
-        self._tasks.repeating("region_horizon", self.horizon.round, lambda: self.horizon.pause)
-        self._tasks.repeating("region_scrub", self._scrub, self._scrub_pause)
+        self._tasks.repeating("region_horizon", self.horizon.round, lambda: self.horizon.interval_s)
+        self._tasks.repeating("region_scrub", self._scrub, self._scrub_check_interval)
 
     async def stop(self) -> None:
         """End all links and stop listening."""
@@ -146,7 +154,7 @@ class Replicator:
             if (key.table, key.region, key.since) == (table.id, replica.region, replica.since)
         ]
 
-    async def _items(self, table: Table) -> int:
+    async def _count_items(self, table: Table) -> int:
         """How many items a table has here. Raises ApiError."""
 
         async def count(partition: Partition) -> int:
@@ -154,23 +162,23 @@ class Replicator:
 
         return sum(await fan_out(self.requests, table.id, count))
 
-    def _filled(self, table: Table, replica: RegionReplica) -> bool:
+    def _is_filled(self, table: Table, replica: RegionReplica) -> bool:
         """A child is filled only after its parent's part has arrived, so sealed partitions do not count."""
         filled = {link.key.partition for link in self._links_of(table, replica) if link.state.filled}
         return all(partition.id in filled for partition in self.topology.partitions_of(table.id))
 
-    def _cut_off(self, table: Table, replica: RegionReplica) -> bool:
+    def _is_cut_off(self, table: Table, replica: RegionReplica) -> bool:
         return any(link.state.cut_off for link in self._links_of(table, replica))
 
-    def _equal(self, table: Table) -> bool:
+    def _has_compared_equal(self, table: Table) -> bool:
         """Whether every region was compared, and found equal, since the last change of membership."""
-        newest = _newest(table)
-        found = [self._compared.get((table.id, replica.region)) for replica in readers_of(table)]
-        return all(each is not None and each[1] == newest and each[2] for each in found)
+        changed_at = _membership_changed_at(table)
+        found = [self._comparisons.get((table.id, replica.region)) for replica in readers_of(table)]
+        return all(each is not None and each.membership_at == changed_at and each.is_equal for each in found)
 
     # --- scrub ---
 
-    def _scrub_pause(self) -> float:
+    def _scrub_check_interval(self) -> float:
         return min(SCRUB_CHECK_INTERVAL_S, self.settings.scrub_interval)
 
     async def _scrub(self) -> None:
@@ -181,13 +189,13 @@ class Replicator:
                     await self._compare(table, replica.region)
 
     def _is_due(self, table: Table, replica: RegionReplica) -> bool:
-        at, newest, _ = self._compared.get((table.id, replica.region), (0.0, 0, False))
-        left = any(each.state not in PRESENT for each in table.replicas)
-        if newest != _newest(table) and left:
+        at, membership_at, _ = self._comparisons.get((table.id, replica.region), (0.0, 0, False))
+        has_lost_region = any(each.state not in PRESENT for each in table.replicas)
+        if membership_at != _membership_changed_at(table) and has_lost_region:
             return True
         if not at:
             # The first comparison is due after one interval, and only one region of each pair runs it.
-            self._compared[table.id, replica.region] = (self.clock.boottime(), newest, False)
+            self._comparisons[table.id, replica.region] = _LastComparison(self.clock.boottime(), membership_at, False)
             return False
         return self.region < replica.region and self.clock.boottime() - at >= self.settings.scrub_interval
 
@@ -195,10 +203,11 @@ class Replicator:
         return await self.horizon.delivered(table)
 
     async def _compare(self, table: Table, region: str) -> regions_pb2.Comparison:
-        newest = _newest(table)
+        changed_at = _membership_changed_at(table)
         result = await self._comparer.compare(table, region)
-        equal = not result.error and not result.differing
-        self._compared[table.id, region] = (self.clock.boottime(), newest if not result.error else 0, equal)
+        is_equal = not result.error and not result.differing
+        membership_at = 0 if result.error else changed_at
+        self._comparisons[table.id, region] = _LastComparison(self.clock.boottime(), membership_at, is_equal)
         return result
 
     # --- endpoints ---
@@ -213,9 +222,9 @@ class Replicator:
                 ),
                 "Regions/Apply": partial(_serve, regions_pb2.ApplyRequest, self._applier.apply),
                 "Regions/Mend": partial(_serve, regions_pb2.MendRequest, self._applier.mend),
-                "Regions/Digest": partial(_serve, regions_pb2.DigestRequest, self._comparer.tell_digest),
-                "Regions/Rows": partial(_serve, regions_pb2.RowsRequest, self._comparer.tell_rows),
-                "Regions/Horizon": partial(_serve, regions_pb2.HorizonRequest, self.horizon.tell),
+                "Regions/Digest": partial(_serve, regions_pb2.DigestRequest, self._comparer.serve_digest),
+                "Regions/Rows": partial(_serve, regions_pb2.RowsRequest, self._comparer.serve_rows),
+                "Regions/Horizon": partial(_serve, regions_pb2.HorizonRequest, self.horizon.serve),
                 "Regions/Status": partial(_serve, regions_pb2.StatusRequest, self._status),
                 # The same for this region's routers, which have the join token but not the regions' token.
                 "Replicator/Status": partial(_serve, regions_pb2.StatusRequest, self._status),
@@ -276,14 +285,14 @@ class Replicator:
         return found
 
 
-def _newest(table: Table) -> int:
+def _membership_changed_at(table: Table) -> int:
     """When the membership changed last."""
     return max((replica.since for replica in table.replicas), default=0)
 
 
 async def _serve(
-    kind: type[Request], handle: Callable[[Request], Coroutine[Any, Any, Message]], message: bytes
+    request_type: type[Request], handle: Callable[[Request], Coroutine[Any, Any, Message]], message: bytes
 ) -> bytes:
-    request = kind()
+    request = request_type()
     request.ParseFromString(message)
     return (await handle(request)).SerializeToString()

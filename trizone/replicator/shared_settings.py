@@ -12,109 +12,109 @@ from trizone.dynamo.regions import AHEAD_MS_MAX, REQUEST_S, settings_of, with_se
 from trizone.dynamo.table import Index, ReplicaAnswer, Table, Throughput
 
 
-def with_request_served(here: Table, told: Table, now: float) -> Table:
+def with_request_served(local: Table, remote: Table, now: float) -> Table:
     """The table after the other region's request, which takes effect once, soon, and over no change made here."""
-    request = told.replica_requests.get(here.region)
-    if request is None or request.stamp <= here.answered_stamps.get(told.region, 0):
-        return here
+    request = remote.replica_requests.get(local.region)
+    if request is None or request.stamp <= local.answered_stamps.get(remote.region, 0):
+        return local
     is_awaited = now < request.deadline <= now + REQUEST_S + AHEAD_MS_MAX / 1000
-    if request.wanted and request.expected == settings_of(here) and is_awaited:
-        here = with_settings(here, request.wanted)
-    return msgspec.structs.replace(here, answered_stamps=here.answered_stamps | {told.region: request.stamp})
+    if request.wanted and request.expected == settings_of(local) and is_awaited:
+        local = with_settings(local, request.wanted)
+    return msgspec.structs.replace(local, answered_stamps=local.answered_stamps | {remote.region: request.stamp})
 
 
-def with_answer(here: Table, told: Table) -> Table:
+def with_answer(local: Table, remote: Table) -> Table:
     """The table with the other region's answer in place of the request, once there is one."""
-    request, stamp = here.replica_requests.get(told.region), told.answered_stamps.get(here.region, 0)
+    request, stamp = local.replica_requests.get(remote.region), remote.answered_stamps.get(local.region, 0)
     if request is None or stamp < request.stamp:
-        return here
+        return local
     return msgspec.structs.replace(
-        here,
-        replica_requests={region: each for region, each in here.replica_requests.items() if region != told.region},
-        replica_answers=here.replica_answers | {told.region: ReplicaAnswer(stamp, settings_of(told))},
+        local,
+        replica_requests={region: each for region, each in local.replica_requests.items() if region != remote.region},
+        replica_answers=local.replica_answers | {remote.region: ReplicaAnswer(stamp, settings_of(remote))},
     )
 
 
-def with_newer_settings(here: Table, told: Table) -> Table:
+def with_newer_settings(local: Table, remote: Table) -> Table:
     """The table with the other region's settings, if those are newer."""
-    if told.settings_changed <= here.settings_changed:
-        return here
+    if remote.settings_changed <= local.settings_changed:
+        return local
     return msgspec.structs.replace(
-        here.with_derived(_indexes(here, told)),
-        settings_changed=told.settings_changed,
-        attribute_types=told.attribute_types,
-        ttl_attribute=told.ttl_attribute,
-        ttl_changed=told.ttl_changed,
-        billing=told.billing,
-        on_demand_since=told.on_demand_since,
-        throughput=_table_units(here, told),
-        scaling=told.scaling,
-        read_overrides=told.read_overrides,
-        on_demand_read=told.on_demand_read,
-        on_demand_write=told.on_demand_write,
-        warm_read=max(here.warm_read, told.warm_read),
-        warm_write=max(here.warm_write, told.warm_write),
-        sse_key=_key(here, told),
-        replica_keys=told.replica_keys,
-        global_version=told.global_version,
+        local.with_derived(_merged_indexes(local, remote)),
+        settings_changed=remote.settings_changed,
+        attribute_types=remote.attribute_types,
+        ttl_attribute=remote.ttl_attribute,
+        ttl_changed=remote.ttl_changed,
+        billing=remote.billing,
+        on_demand_since=remote.on_demand_since,
+        throughput=_table_throughput(local, remote),
+        scaling=remote.scaling,
+        read_overrides=remote.read_overrides,
+        on_demand_read=remote.on_demand_read,
+        on_demand_write=remote.on_demand_write,
+        warm_read=max(local.warm_read, remote.warm_read),
+        warm_write=max(local.warm_write, remote.warm_write),
+        sse_key=_merged_sse_key(local, remote),
+        replica_keys=remote.replica_keys,
+        global_version=remote.global_version,
     )
 
 
-def _key(here: Table, told: Table) -> str:
+def _merged_sse_key(local: Table, remote: Table) -> str:
     """A region with a key of its own neither takes the key of another nor passes its own on.
 
     A key service has no keys of other regions, so such a key does not replace one that it may have.
     """
-    own = told.replica_keys.get(here.region)
-    if own is not None and own != here.replica_keys.get(here.region):
+    own = remote.replica_keys.get(local.region)
+    if own is not None and own != local.replica_keys.get(local.region):
         return own
-    local = f":kms:{here.region}:"
-    if here.encryption and local in here.sse_key and told.sse_key and local not in told.sse_key:
-        return here.sse_key
-    return here.sse_key if own is not None or told.region in told.replica_keys else told.sse_key
+    own_region_arn = f":kms:{local.region}:"
+    if local.encryption and own_region_arn in local.sse_key and remote.sse_key and own_region_arn not in remote.sse_key:
+        return local.sse_key
+    return local.sse_key if own is not None or remote.region in remote.replica_keys else remote.sse_key
 
 
-def _table_units(here: Table, told: Table) -> Throughput:
+def _table_throughput(local: Table, remote: Table) -> Throughput:
     """A region with an override neither takes the read units of another nor passes its own on."""
-    units = _units(here, told, "", here.throughput, told.throughput)
-    override = told.read_overrides.get(here.region)
-    if override and override != here.read_overrides.get(here.region):
+    units = _merged_throughput(local, remote, "", local.throughput, remote.throughput)
+    override = remote.read_overrides.get(local.region)
+    if override and override != local.read_overrides.get(local.region):
         return msgspec.structs.replace(units, read=override)
-    if (override or told.region in told.read_overrides) and here.billing == told.billing:
-        return msgspec.structs.replace(units, read=here.throughput.read)
+    if (override or remote.region in remote.read_overrides) and local.billing == remote.billing:
+        return msgspec.structs.replace(units, read=local.throughput.read)
     return units
 
 
-def _units(here: Table, told: Table, index: str, own: Throughput, other: Throughput) -> Throughput:
+def _merged_throughput(local: Table, remote: Table, index: str, own: Throughput, other: Throughput) -> Throughput:
     """Units that auto scaling manages in either region stay local."""
-    dimensions = [target.dimension for target in (*here.scaling, *told.scaling) if target.dimension.index == index]
-    scaled = {each.direction for each in dimensions if each.region in ("", here.region, told.region)}
-    if not scaled or here.billing != told.billing:
+    dimensions = [target.dimension for target in (*local.scaling, *remote.scaling) if target.dimension.index == index]
+    scaled = {each.direction for each in dimensions if each.region in ("", local.region, remote.region)}
+    if not scaled or local.billing != remote.billing:
         return other
     read, write = own.read if "Read" in scaled else other.read, own.write if "Write" in scaled else other.write
     return msgspec.structs.replace(own, read=read, write=write)
 
 
-def _indexes(here: Table, told: Table) -> tuple[Index, ...]:
+def _merged_indexes(local: Table, remote: Table) -> tuple[Index, ...]:
     """The other region's indexes. Those that exist here keep their tables and backfill state."""
-    known = {index.name: index for index in here.derived_indexes}
-    found = []
-    for index in told.derived_indexes:
+    known = {index.name: index for index in local.derived_indexes}
+    indexes = []
+    for index in remote.derived_indexes:
         if index.status == "DELETING":
             continue
         old = known.get(index.name)
-        if old is None or here.layout_of(old) != told.layout_of(index):
-            found.append(msgspec.structs.replace(index, table=0, status="CREATING", backfilling=False))
+        if old is None or local.layout_of(old) != remote.layout_of(index):
+            indexes.append(msgspec.structs.replace(index, table=0, status="CREATING", backfilling=False))
         else:
-            found.append(
+            indexes.append(
                 msgspec.structs.replace(
                     index,
                     table=old.table,
                     status=old.status,
                     backfilling=old.backfilling,
-                    throughput=_units(here, told, index.name, old.throughput, index.throughput),
+                    throughput=_merged_throughput(local, remote, index.name, old.throughput, index.throughput),
                     warm_read=max(old.warm_read, index.warm_read),
                     warm_write=max(old.warm_write, index.warm_write),
                 )
             )
-    return tuple(found)
+    return tuple(indexes)

@@ -151,12 +151,12 @@ class JournalMetrics(Collector):
         """All families."""
         labels = ("region", "table")
         journals = {each.table: each for each in self._journals()}  # an ended journal's witness may share a name
-        led = GaugeMetricFamily(
+        has_leader = GaugeMetricFamily(
             "trizone_journal_has_leader", "1 while this replicator runs a journal and knows its leader.", labels=labels
         )
         for table, journal in journals.items():
-            led.add_metric((self._region, table), bool(journal.leader))
-        yield led
+            has_leader.add_metric((self._region, table), bool(journal.leader))
+        yield has_leader
         for kind, metrics in ((GaugeMetricFamily, _JOURNAL_GAUGES), (CounterMetricFamily, _JOURNAL_COUNTERS)):
             for name, text, value_of in metrics:
                 family = kind(f"trizone_journal_{name}", text, labels=labels)

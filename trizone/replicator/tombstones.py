@@ -20,7 +20,7 @@ from trizone.dynamo.table import Table, decode_table, encode_table
 from trizone.replicator.catalog import RegionCatalog, change_table
 from trizone.replicator.peers import CALL_TIMEOUT_S, PeerError, PeerRegions
 
-REPEAT_SECONDS: Final = 2 * CALL_TIMEOUT_S
+REDELIVERY_DELAY_S: Final = 2 * CALL_TIMEOUT_S
 """A tombstone is delivered a second time after this delay, since a Join in flight may still create the replica."""
 BATCH_MAX: Final = 100
 
@@ -35,7 +35,7 @@ class Tombstones:
         self._catalog = catalog
         self._peers = peers
         self._clock = clock
-        self._acknowledged: dict[tuple[int, str], list[float]] = {}  # by table id and region
+        self._ack_times: dict[tuple[int, str], list[float]] = {}  # by table id and region
 
     async def receive(self, request: regions_pb2.TombstonesRequest) -> regions_pb2.TombstonesReply:
         """Regions/Tombstones."""
@@ -54,7 +54,7 @@ class Tombstones:
 
     async def send(self, region: str) -> None:
         """Deliver the tombstones that are due to `region`."""
-        due = [tombstone for tombstone in self._for(region) if self._is_due(tombstone, region)][:BATCH_MAX]
+        due = [tombstone for tombstone in self._tombstones_for(region) if self._is_due(tombstone, region)][:BATCH_MAX]
         if not due:
             return
         request = regions_pb2.TombstonesRequest(to_region=region, definitions=map(encode_table, due))
@@ -63,32 +63,33 @@ class Tombstones:
         except PeerError:
             return
         for table in reply.applied:
-            self._acknowledged.setdefault((table, region), []).append(self._clock.boottime())
+            self._ack_times.setdefault((table, region), []).append(self._clock.boottime())
 
-    def pending(self, name: str, region: str) -> bool:
+    def is_pending(self, name: str, region: str) -> bool:
         """Whether `region` has yet to learn that an earlier table of this name was deleted."""
-        return any(each.name == name and (each.id, region) not in self._acknowledged for each in self._for(region))
+        tombstones = self._tombstones_for(region)
+        return any(each.name == name and (each.id, region) not in self._ack_times for each in tombstones)
 
     async def drop_delivered(self) -> None:
         """Drop the tombstones that every linked region has acknowledged twice."""
-        held = self._catalog.topology.tombstones
-        self._acknowledged = {key: times for key, times in self._acknowledged.items() if key[0] in held}
-        delivered = [id_ for id_, record in held.items() if self._is_delivered(record.table)]
+        tombstones = self._catalog.topology.tombstones
+        self._ack_times = {key: times for key, times in self._ack_times.items() if key[0] in tombstones}
+        delivered = [id_ for id_, record in tombstones.items() if self._is_delivered(record.table)]
         if delivered:
             try:
                 await self._catalog.changes.drop_tombstones(delivered)
             except ApiError as error:
                 _log.debug("tombstones stay for now: %s", error.message)
 
-    def _for(self, region: str) -> list[Table]:
+    def _tombstones_for(self, region: str) -> list[Table]:
         if self._catalog.region_levels[region] < Feature.TABLE_TOMBSTONES:
             return []
         return [each.table for each in self._catalog.topology.tombstones.values() if replica_of(each.table, region)]
 
     def _is_due(self, tombstone: Table, region: str) -> bool:
-        times = self._acknowledged.get((tombstone.id, region), [])
-        return not times or (len(times) == 1 and self._clock.boottime() - times[0] >= REPEAT_SECONDS)
+        times = self._ack_times.get((tombstone.id, region), [])
+        return not times or (len(times) == 1 and self._clock.boottime() - times[0] >= REDELIVERY_DELAY_S)
 
     def _is_delivered(self, tombstone: Table) -> bool:
         linked = (region for region in self._peers.regions if replica_of(tombstone, region))
-        return all(len(self._acknowledged.get((tombstone.id, region), [])) > 1 for region in linked)
+        return all(len(self._ack_times.get((tombstone.id, region), [])) > 1 for region in linked)

@@ -19,7 +19,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.replicator.strong import store
 from trizone.replicator.strong.applier import JournalApplier
 from trizone.replicator.strong.journal import OwnedJournal
-from trizone.replicator.strong.ownership import RENEW_SECONDS, JournalOwnership
+from trizone.replicator.strong.ownership import RENEW_INTERVAL_S, JournalOwnership
 from trizone.replicator.strong.store import JournalStore
 from trizone.router.http.messages import HttpRequest
 
@@ -68,7 +68,7 @@ class JournalFaults(BetweenRegions):
             waiting = asyncio.ensure_future(_quietly(acquire, ownership))
             try:
                 while not waiting.done() and (self._over or _region() not in self._duels):
-                    await asyncio.wait([waiting], timeout=RENEW_SECONDS)
+                    await asyncio.wait([waiting], timeout=RENEW_INTERVAL_S)
             finally:
                 waiting.cancel()
             if waiting.done() and (error := waiting.result()):
@@ -77,7 +77,7 @@ class JournalFaults(BetweenRegions):
         async def renew_or_duel(ownership: JournalOwnership) -> bool:
             if self._over or _region() not in self._duels:
                 return await renew(ownership)
-            return await asyncio.sleep(RENEW_SECONDS, True)
+            return await asyncio.sleep(RENEW_INTERVAL_S, True)
 
         async def answered_late(executor: Executor, calls: Any) -> Any:
             results = await call_all(executor, calls)

@@ -60,12 +60,12 @@ def tombstones_go_by_the_clock() -> Iterator[None]:
 
     def make(_: Any) -> Any:
         async def round_(self: Horizon, table: Any) -> None:
-            stamp = int((self._clock.wall() - self._delay) * 1000) << 16
-            await self._let_go(table, stamp, orphans=True)
+            stamp = int((self._clock.wall() - self._retention_s) * 1000) << 16
+            await self._drop_tombstones(table, stamp, orphans=True)
 
         return round_
 
-    with patched(Horizon, "_round", make):
+    with patched(Horizon, "_collect", make):
         yield
 
 

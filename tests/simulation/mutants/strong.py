@@ -15,7 +15,7 @@ from tests.simulation.scenarios.strong import StrongPlan, run_strong
 from trizone.replicator.strong import store
 from trizone.replicator.strong.admission import JournalAdmission
 from trizone.replicator.strong.applier import JournalApplier
-from trizone.replicator.strong.bootstrap import JournalFounding
+from trizone.replicator.strong.bootstrap import JournalBootstrap
 from trizone.replicator.strong.journal import OwnedJournal
 from trizone.replicator.strong.log import JournalLog
 from trizone.replicator.strong.voter import JournalVoter
@@ -56,22 +56,24 @@ ANY_GENERATION: Final = Edit(JournalVoter, "receive", "message.generation != sel
 
 STRONG_MUTANTS: Final = {
     "acknowledge before the flush": Edit(
-        JournalLog, "after_flush", "self._writing or self._wanted.is_set()", "False", _under("slow flush")
+        JournalLog, "after_flush", "self._is_flushing or self._flush_needed.is_set()", "False",
+        _under("slow flush"),
     ),
     "flush without the generation": Edit(
-        store, "_is", '"version = :version"', '"version <> :version OR attribute_exists(head)"',
+        store, "_head_unchanged", '"version = :version"', '"version <> :version OR attribute_exists(head)"',
         _under("two owners", "leader cut off", "slow flush"),
     ),
     "skip the epoch rule": Edit(
-        JournalAdmission, "__init__", "= opened", "= 0", _under("leader cut off", "kill replicator", "slow apply")
+        JournalAdmission, "__init__", "= epoch_start", "= 0",
+        _under("leader cut off", "kill replicator", "slow apply"),
     ),
     "skip the window rule": Edit(
-        JournalAdmission, "_forget", "(self._known_after, _)", "_", _under("slow apply", "slow link", small=True)
+        JournalAdmission, "_evict", "(self._known_after, _)", "_", _under("slow apply", "slow link", small=True)
     ),
     "evaluate again after a timeout": Edit(
         JournalWriter, "resend", "self._submit(submission.entry)",
-        "[self._again(call) for call in submission.writes + submission.others if call.key] "
-        "and self._take(submission.entry.id) or self._submit(submission.entry)",
+        "[self._queue_for_evaluation(call) for call in submission.writes + submission.barrier_waiters if call.key] "
+        "and self._pop_submission(submission.entry.id) or self._submit(submission.entry)",
         _under("slow flush", "slow link"),
     ),
     "check only committed entries": Edit(
@@ -95,7 +97,7 @@ STRONG_MUTANTS: Final = {
         _under("slow flush", "slow link"),
     ),
     "fail a condition without a barrier": Edit(
-        JournalWriter, "_evaluated", "call.passed_barrier and not row.key", "not row.key", _under("slow apply")
+        JournalWriter, "_handle_evaluation", "call.passed_barrier and not row.key", "not row.key", _under("slow apply")
     ),
     "end a barrier before apply": Edit(
         JournalWriter, "committed", "submission.is_committed = True",
@@ -109,7 +111,7 @@ STRONG_MUTANTS: Final = {
     ),
     "join a barrier that is under way": Edit(
         JournalWriter, "add", "if not self._barriers:",
-        "if self._submitted:\n            return next(iter(self._submitted.values())).others.append(call)\n"
+        "if self._submitted:\n            return next(iter(self._submitted.values())).barrier_waiters.append(call)\n"
         "        if not self._barriers:",
         _under("slow apply", readers=3, think=(0.0, 1.0)),
     ),
@@ -122,7 +124,7 @@ STRONG_MUTANTS: Final = {
         _under("region cut off", "kill region"),
     ),
     "check emptiness before refusing writes": Edit(
-        JournalFounding, "_found", "await self._is_occupied(table)", "False",
+        JournalBootstrap, "_create_copies", "await self._is_occupied(table)", "False",
         _under("wrong clocks", races=True, seconds=2.0),
     ),
     "vote after data loss": Edit(

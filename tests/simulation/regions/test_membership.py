@@ -6,8 +6,8 @@ import pytest
 
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TIMEOUT_S, WEST, LinkedRegions, run
 from tests.simulation.harness.region_cluster import RegionCluster
-from trizone.replicator.membership import FORGET_SECONDS
-from trizone.replicator.tombstones import REPEAT_SECONDS
+from trizone.replicator.membership import REMOVAL_TIMEOUT_S
+from trizone.replicator.tombstones import REDELIVERY_DELAY_S
 
 
 def test_replicas_come_and_go_whichever_auto_admin_leads() -> None:
@@ -68,7 +68,7 @@ def test_a_region_that_was_away_learns_of_its_removal_after_the_table_is_gone() 
         await replicated(regions)
         await disconnect(regions, WEST)
         await regions.update_replica(EAST, "Delete", WEST)
-        await regions.until(lambda: regions.states(EAST) == {EAST: "ACTIVE", WEST: "REMOVED"}, 2 * FORGET_SECONDS)
+        await regions.until(lambda: regions.states(EAST) == {EAST: "ACTIVE", WEST: "REMOVED"}, 2 * REMOVAL_TIMEOUT_S)
         await delete(regions, EAST)
         for member in regions.clusters[EAST].members:
             await member.crash(power_lost=True)
@@ -109,5 +109,6 @@ def test_a_new_table_of_the_same_name_replaces_the_old_replica_and_outlives_the_
 
 async def tombstones_dropped(regions: LinkedRegions) -> None:
     await regions.until(
-        lambda: not any(regions.topology(region).tombstones for region in regions.clusters), REPEAT_SECONDS + TIMEOUT_S
+        lambda: not any(regions.topology(region).tombstones for region in regions.clusters),
+        REDELIVERY_DELAY_S + TIMEOUT_S,
     )

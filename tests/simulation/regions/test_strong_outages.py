@@ -9,9 +9,9 @@ from tests.simulation.faults.journals import order_detach, owned_journals
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST, run
 from trizone.dynamo.errors import OUTCOME_UNKNOWN
 from trizone.replication.messages import AppendReply
-from trizone.replicator.membership import LOST_SECONDS
-from trizone.replicator.strong.host import SIZE_SECONDS
-from trizone.replicator.strong.journal import HELD_BACK_SECONDS
+from trizone.replicator.membership import LOST_TIMEOUT_S
+from trizone.replicator.strong.host import SIZE_CHECK_INTERVAL_S
+from trizone.replicator.strong.journal import HELD_BACK_TIMEOUT_S
 from trizone.replicator.strong.voter import JournalVoter
 
 REGIONS = (EAST, WEST, SOUTH)
@@ -105,7 +105,7 @@ def test_a_detached_table_has_its_whole_journal_and_ignores_the_regions_that_ret
         await regions.call(WEST, "DeleteItem", Key={"id": {"S": "a"}})
         await regions.call(WEST, "PutItem", Item={"id": {"S": "d"}})
         await dissolve(regions, WEST, *{EAST, *others} - {WEST}, witness=witness)
-        await asyncio.sleep(LOST_SECONDS + 5)
+        await asyncio.sleep(LOST_TIMEOUT_S + 5)
         assert (await ids(regions, EAST), await ids(regions, WEST)) == ("abc", "bd")
         await regions.call(WEST, "DeleteTable")
         await asyncio.sleep(5)
@@ -122,7 +122,7 @@ def test_deleting_a_detached_table_leaves_the_other_regions_theirs():
         assert not await put(regions, EAST, "a")
         await detach(regions, EAST)
         await regions.call(EAST, "DeleteTable")
-        await asyncio.sleep(LOST_SECONDS + 5)
+        await asyncio.sleep(LOST_TIMEOUT_S + 5)
         assert (table_in(regions, EAST), await ids(regions, WEST), await ids(regions, SOUTH)) == (None, "a", "a")
 
     run(story, *REGIONS)
@@ -139,7 +139,7 @@ def test_a_full_journal_refuses_only_the_writes_of_tables_that_wait_for_a_region
         await lose(regions, SOUTH)
         for name in "abc":
             assert not await put(regions, EAST, name, "x" * 10_000)
-        await asyncio.sleep(HELD_BACK_SECONDS + 2 * SIZE_SECONDS)
+        await asyncio.sleep(HELD_BACK_TIMEOUT_S + 2 * SIZE_CHECK_INTERVAL_S)
         for region in (EAST, WEST):
             refusal = await put(regions, region, "d")
             assert "journal_bytes_max" in refusal

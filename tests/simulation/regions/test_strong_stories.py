@@ -89,7 +89,7 @@ async def test_a_region_that_applies_slowly_holds_the_journal_back(regions):
         return await write(applier, *arguments)
 
     with patch.object(JournalApplier, "_write", slowly), patch("trizone.replicator.strong.applier.BATCH_BYTES", 1):
-        for number in range(int(6 * journal.HELD_BACK_SECONDS)):
+        for number in range(int(6 * journal.HELD_BACK_TIMEOUT_S)):
             await asyncio.gather(put(regions, EAST, str(number)), asyncio.sleep(0.5))
         assert journal_of(regions, EAST).open.voter.core.first_position > 10
         assert journal_of(regions, EAST).is_held_back

@@ -14,7 +14,7 @@ def submission(region, base, keys):
 
 
 def test_only_another_regions_later_write_makes_a_row_lose():
-    rule = JournalAdmission(opened=1)
+    rule = JournalAdmission(epoch_start=1)
     rule.entry_of(submission("east", 1, "a"), 2)
     rule.entry_of(submission("west", 1, "b"), 3)
     entry = JournalEntry.FromString(rule.entry_of(submission("east", 1, "abc"), 4))

@@ -108,9 +108,9 @@ class OneOther:
         match method:
             case "Digest":
                 self.digests += len(request.ranges)
-                return await self.comparer.tell_digest(request)
+                return await self.comparer.serve_digest(request)
             case "Rows":
-                return await self.comparer.tell_rows(request)
+                return await self.comparer.serve_rows(request)
             case _:
                 return await self.applier.mend(request)
 

@@ -14,10 +14,10 @@ def ask(
     east: ExchangeCache, west: ExchangeCache, mine: AdvertisedTables, theirs: AdvertisedTables
 ) -> tuple[regions_pb2.ExchangeRequest, object, object]:
     """One exchange; the request, and what each of them knows of the other then."""
-    request = east.request(EAST, WEST, mine)
-    heard = west.asked(request)
-    reply = west.reply(request, theirs) if heard is not None else west.reply(request, theirs, not_known=True)
-    return request, heard, east.answered(WEST, mine, reply)
+    request = east.build_request(EAST, WEST, mine)
+    heard = west.receive_request(request)
+    reply = west.build_reply(request, theirs, not_known=heard is None)
+    return request, heard, east.receive_reply(WEST, mine, reply)
 
 
 def named(table: Table) -> dict[str, Table]:
@@ -56,7 +56,7 @@ def test_whoever_has_forgotten_is_told_again() -> None:
 def test_what_could_not_be_taken_over_is_told_again() -> None:
     here = made_global(TABLE, EAST, 1)
     east, west, mine = ExchangeCache(), ExchangeCache(), AdvertisedTables([here])
-    request = east.request(EAST, WEST, mine)
-    west.asked(request)
-    east.answered(WEST, mine, west.reply(request, AdvertisedTables([]), error="auto-admin does not answer"))
-    assert list(east.request(EAST, WEST, mine).tables) == mine.states
+    request = east.build_request(EAST, WEST, mine)
+    west.receive_request(request)
+    east.receive_reply(WEST, mine, west.build_reply(request, AdvertisedTables([]), error="auto-admin does not answer"))
+    assert list(east.build_request(EAST, WEST, mine).tables) == mine.states

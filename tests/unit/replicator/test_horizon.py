@@ -160,7 +160,7 @@ async def test_what_is_told_is_the_least_of_all_partitions(world: World) -> None
     assert own is not None
     assert theirs is not None
     name = regions_pb2.TableName(region=WEST, to_region=EAST, table="shop", since=own.since, life=theirs.since)
-    reply = await world.horizon.tell(regions_pb2.HorizonRequest(table=name))
+    reply = await world.horizon.serve(regions_pb2.HorizonRequest(table=name))
     assert {each.region: each.stamp for each in reply.settled} == {WEST: 7, SOUTH: 1_000}
     name.life = 99
-    assert "no replica" in (await world.horizon.tell(regions_pb2.HorizonRequest(table=name))).error
+    assert "no replica" in (await world.horizon.serve(regions_pb2.HorizonRequest(table=name))).error

@@ -13,7 +13,7 @@ from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.keys import split_hashes
 from trizone.dynamo.regions import readers_of, replica_of
-from trizone.replicator.link import AHEAD, PARKED_SECONDS, STANDBY_SECONDS, Link, LinkKey, wanted_links
+from trizone.replicator.link import AHEAD, PARKED_INTERVAL_S, STANDBY_INTERVAL_S, Link, LinkKey, wanted_links
 from trizone.replicator.peers import PeerError, PeerRegions
 
 TABLE = global_table(EAST, WEST)[EAST]
@@ -155,7 +155,7 @@ async def test_a_link_parks_and_goes_on() -> None:
     await world.run()
     assert parked[:2] == [True, True]
     assert not world.link.state.parked
-    assert world.slept[:2] == [PARKED_SECONDS] * 2
+    assert world.slept[:2] == [PARKED_INTERVAL_S] * 2
     assert world.link.state.last_error == ahead.error
     assert confirmed(world) == [0, 3]
 
@@ -171,7 +171,7 @@ async def test_other_refusals_are_told_and_tried_again() -> None:
 async def test_who_stands_by_and_who_is_cut_off_asks_seldom() -> None:
     world = World([Told(busy=True), Told(cut_off=True)], [])
     await world.run()
-    assert world.slept == [STANDBY_SECONDS] * 2
+    assert world.slept == [STANDBY_INTERVAL_S] * 2
     assert world.link.state.cut_off
 
 

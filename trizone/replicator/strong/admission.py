@@ -20,8 +20,8 @@ KEY_OVERHEAD: Final = 100
 class JournalAdmission:
     """The keys written in one epoch, whose first entry is at `opened`."""
 
-    def __init__(self, opened: int) -> None:
-        self._known_after = opened  # what earlier entries wrote is unknown
+    def __init__(self, epoch_start: int) -> None:
+        self._known_after = epoch_start  # what earlier entries wrote is unknown
         self._written: OrderedDict[bytes, tuple[int, str]] = OrderedDict()
         self._bytes = 0
 
@@ -30,13 +30,13 @@ class JournalAdmission:
         region, base = submission.region, submission.base
         entry = regions_pb2.JournalEntry(id=submission.id, region=region, ends=submission.ends)
         for index, row in enumerate(submission.rows):
-            last, writer = self._written.get(row.key, (0, region))
-            if last <= base and self._known_after <= base:
+            written_at, writer = self._written.get(row.key, (0, region))
+            if written_at <= base and self._known_after <= base:
                 entry.rows.append(row)
                 self._record(row.key, position, region)
             else:
-                (entry.lost if last > base and writer != region else entry.expired).append(index)
-        self._forget()
+                (entry.lost if written_at > base and writer != region else entry.expired).append(index)
+        self._evict()
         return entry.SerializeToString()
 
     def _record(self, key: bytes, position: int, region: str) -> None:
@@ -44,7 +44,7 @@ class JournalAdmission:
             self._bytes += len(key) + KEY_OVERHEAD
         self._written[key] = (position, region)
 
-    def _forget(self) -> None:
+    def _evict(self) -> None:
         while self._bytes > KEY_BYTES_MAX:
             key, (self._known_after, _) = self._written.popitem(last=False)
             self._bytes -= len(key) + KEY_OVERHEAD

@@ -23,7 +23,7 @@ from trizone.replicator.strong.log import JournalLog
 BATCH_BYTES: Final = 1 << 20
 CACHE_BYTES: Final = 2 << 20
 ENTRY_OVERHEAD: Final = 200
-PAUSE_SECONDS: Final = 0.2
+RETRY_INTERVAL_S: Final = 0.2
 
 
 class JournalApplier:
@@ -34,14 +34,14 @@ class JournalApplier:
         context: JournalContext,
         table: Table,
         log: JournalLog,
-        applied: Callable[[regions_pb2.JournalEntry], None],
+        on_applied: Callable[[regions_pb2.JournalEntry], None],
     ) -> None:
         self.error = ""
         """Why the last attempt failed."""
-        self._context, self._table, self._log, self._applied = context, table, log, applied
+        self._context, self._table, self._log, self._on_applied = context, table, log, on_applied
         self._cache: deque[Entry] = deque()  # the latest committed entries
         self._cached_bytes = 0
-        self._wanted = asyncio.Event()
+        self._wakeup = asyncio.Event()
 
     def committed(self, entries: Sequence[Entry]) -> None:
         """The next committed entries."""
@@ -49,13 +49,13 @@ class JournalApplier:
         self._cached_bytes += sum(map(_size, entries))
         while self._cached_bytes > CACHE_BYTES:
             self._cached_bytes -= _size(self._cache.popleft())
-        self._wanted.set()
+        self._wakeup.set()
 
     async def run(self) -> str:
         """Apply until the entry that dissolves the table, and return the survivor. Raises ApiError."""
         while not (survivor := await self.apply_to(self._log.commit)):
-            await self._wanted.wait()
-            self._wanted.clear()
+            await self._wakeup.wait()
+            self._wakeup.clear()
         return survivor
 
     async def apply_to(self, last: int) -> str:
@@ -73,20 +73,20 @@ class JournalApplier:
             while rows and self._table.id:
                 if await self._write(rows, log.applied + count):
                     break
-                await asyncio.sleep(PAUSE_SECONDS)
+                await asyncio.sleep(RETRY_INTERVAL_S)
             log.applied += count
             for content in contents[:count]:
-                self._applied(content)
+                self._on_applied(content)
             if count < len(contents):
                 return contents[count].region
         return ""
 
     def _from_cache(self) -> list[Entry]:
         entries: list[Entry] = []
-        size, wanted = 0, self._log.applied + 1
-        while self._cache and self._cache[0].position <= wanted + len(entries) and size < BATCH_BYTES:
+        size, next_position = 0, self._log.applied + 1
+        while self._cache and self._cache[0].position <= next_position + len(entries) and size < BATCH_BYTES:
             self._cached_bytes -= _size(entry := self._cache.popleft())
-            if entry.position >= wanted:
+            if entry.position >= next_position:
                 entries.append(entry)
                 size += _size(entry)
         return entries
@@ -98,10 +98,10 @@ class JournalApplier:
             calls = [
                 Call(
                     table,
-                    some[0].key,
-                    storage_pb2.RegionalWrite(life=journal, position=position, rows=some, from_journal=True),
+                    group[0].key,
+                    storage_pb2.RegionalWrite(life=journal, position=position, rows=group, from_journal=True),
                 )
-                for some in by_partition(context.executor.topology, table, rows)
+                for group in by_partition(context.executor.topology, table, rows)
             ]
             for result in await context.executor.call_all(calls):
                 if isinstance(result, ApiError):

@@ -30,33 +30,36 @@ from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.store import create_copy
 
-FORGET_SECONDS: Final = 30.0
+CLEANUP_TIMEOUT_S: Final = 30.0
 """How long the survivor waits for a silent witness, and a witness for a journal that no region has."""
-ROUND_SECONDS: Final = 2.0
+ROUND_TIMEOUT_S: Final = 2.0
 """A round begins no more journals after this long, since all global tables wait for it."""
 NOT_EMPTY: Final = "The table was not empty"
+
+_JournalsByRegion = Mapping[str, Mapping[int, Journal]]
+"""The journals, by id, of each other region that answered in this round."""
 
 _log = logging.getLogger(__name__)
 
 
-class JournalFounding:
+class JournalBootstrap:
     """The part of a replicator's membership round that concerns journals."""
 
     def __init__(self, context: JournalContext, peers: PeerRegions) -> None:
         self._context, self._catalog, self._peers = context, context.catalog, peers
         self._region = context.settings.region
-        self._time = RunningTime(context.clock, FORGET_SECONDS / 2)
+        self._time = RunningTime(context.clock, CLEANUP_TIMEOUT_S / 2)
         self._waiting_since: dict[int, float] = {}
-        self._round_ends = 0.0
+        self._round_deadline = 0.0
 
-    async def join(self, told: Table) -> regions_pb2.JoinReply:
+    async def join(self, table: Table) -> regions_pb2.JoinReply:
         """Make this region's copy of the founder's journal, after its table or as the witness."""
-        journal = told.journal
+        journal = table.journal
         assert journal is not None
         try:
             if journal.witness == self._region:
-                name = f"{told.name}/{journal.id}"
-                witness = Table(0, name, 1, {}, told.keys, told.created, "ACTIVE", region=self._region, journal=journal)
+                name, region = f"{table.name}/{journal.id}", self._region
+                witness = Table(0, name, 1, {}, table.keys, table.created, "ACTIVE", region=region, journal=journal)
                 await self._catalog.changes.change_record(WITNESSES, str(journal.id), lambda known: known or witness)
             if journal.id not in self._catalog.journals():
                 return regions_pb2.JoinReply(error=f"Region {self._region} does not know the journal yet")
@@ -64,46 +67,45 @@ class JournalFounding:
         except ApiError as error:
             return regions_pb2.JoinReply(error=error.message)
 
-    async def round(self, heard: Mapping[str, Mapping[str, Table]], must_wait: Callable[[str, str], bool]) -> None:
+    async def round(self, by_region: Mapping[str, Mapping[str, Table]], must_wait: Callable[[str, str], bool]) -> None:
         """Take the next step for each journal. `heard` has the tables of the regions that answered.
 
         `must_wait(name, region)`: the region may still hold an earlier table of this name.
         """
-        ours = [each for each in self._catalog.advertised() if each.journal or each.ended_journal]
-        if not ours:
+        local = [each for each in self._catalog.advertised() if each.journal or each.ended_journal]
+        if not local:
             return
-        theirs = {
+        remote = {
             region: {each.journal.id: each.journal for each in tables.values() if each.journal}
-            for region, tables in heard.items()
+            for region, tables in by_region.items()
         }
-        ended = {each.ended_journal.id for tables in heard.values() for each in tables.values() if each.ended_journal}
-        waiting, self._waiting_since = self._waiting_since, {}
-        self._round_ends = self._time.now() + ROUND_SECONDS
-        ours.sort(key=lambda _: self._context.random.below(1 << 30))  # one that hangs must not always come first
-        for table in ours:
+        remote_tables = (each for tables in by_region.values() for each in tables.values())
+        ended_ids = {each.ended_journal.id for each in remote_tables if each.ended_journal}
+        waiting_since, self._waiting_since = self._waiting_since, {}
+        self._round_deadline = self._time.now() + ROUND_TIMEOUT_S
+        local.sort(key=lambda _: self._context.random.below(1 << 30))  # one that hangs must not always come first
+        for table in local:
             try:
                 if table.status == "ACTIVE":
-                    await self._step(table, theirs, must_wait)
-                    await self._forget(table, theirs, ended, waiting)
+                    await self._advance(table, remote, must_wait)
+                    await self._clean_up(table, remote, ended_ids, waiting_since)
             except (ApiError, PeerError) as error:
                 _log.info("the journal of %s has to wait: %s", table.name, error)
 
-    async def _step(
-        self, table: Table, theirs: Mapping[str, Mapping[int, Journal]], must_wait: Callable[[str, str], bool]
-    ) -> None:
+    async def _advance(self, table: Table, remote: _JournalsByRegion, must_wait: Callable[[str, str], bool]) -> None:
         if (journal := table.journal) is None:
             return
-        founder, *others = journal.regions
-        if journal.state == "CREATING" and founder == self._region:
-            has_time = self._time.now() < self._round_ends
-            if has_time and all(region in theirs and not must_wait(table.name, region) for region in others):
-                await self._found(table, journal)
+        initiator, *others = journal.regions
+        if journal.state == "CREATING" and initiator == self._region:
+            has_time = self._time.now() < self._round_deadline
+            if has_time and all(region in remote and not must_wait(table.name, region) for region in others):
+                await self._create_copies(table, journal)
             return
-        views = [each[journal.id] for each in theirs.values() if journal.id in each]
+        views = [each[journal.id] for each in remote.values() if journal.id in each]
         if with_news(table, views) != table:
             await change_journal(self._catalog, table, partial(with_news, heard=views))
 
-    async def _found(self, table: Table, journal: Journal) -> None:
+    async def _create_copies(self, table: Table, journal: Journal) -> None:
         for region in journal.regions[1:]:  # a new cluster starts at its own highest level, whatever its peers run
             level = self._catalog.region_levels.get(region, 0)
             if level < (Feature.VECTOR_INDEXES if table.vector_indexes else Feature.STRONG_REGIONS):
@@ -130,34 +132,34 @@ class JournalFounding:
         """Each partition answers only once it refuses direct writes for good."""
         executor = self._context.executor
 
-        async def ask(partition: Partition) -> bool:
+        async def has_items(partition: Partition) -> bool:
             reply = await executor.call(Call.to(partition, table, storage_pb2.Evaluate()))
             if reply.HasField("failure"):
                 raise error_of(reply.failure)
             return reply.transact.occupied
 
-        return any(await fan_out(executor, table.id, ask))
+        return any(await fan_out(executor, table.id, has_items))
 
-    async def _fail(self, table: Table, why: str) -> None:
-        _log.error("table %s does not get strong consistency: %s", table.name, why)
+    async def _fail(self, table: Table, reason: str) -> None:
+        _log.error("table %s does not get strong consistency: %s", table.name, reason)
         now_ms = int(self._context.clock.wall() * 1000)
-        change = partial(without_journal, others="CREATION_FAILED", now_ms=now_ms, failure=why)
+        change = partial(without_journal, others="CREATION_FAILED", now_ms=now_ms, failure=reason)
         await change_journal(self._catalog, table, change)
 
-    async def _forget(
-        self, table: Table, theirs: Mapping[str, Mapping[int, Journal]], ended: set[int], waiting: Mapping[int, float]
+    async def _clean_up(
+        self, table: Table, remote: _JournalsByRegion, ended_ids: set[int], waiting_since: Mapping[int, float]
     ) -> None:
         """Drop a witness whose journal has ended, and the survivor's note of it once the witness is gone."""
         journal = table.ended_journal if table.id else table.journal
         if journal is None or journal.failure:
             return
-        lacking = {region for region, journals in theirs.items() if journal.id not in journals}
+        lacking = {region for region, journals in remote.items() if journal.id not in journals}
         if table.id or lacking >= {*journal.regions} - {self._region}:
-            self._waiting_since[journal.id] = waiting.get(journal.id, self._time.now())
-        is_late = self._time.now() - self._waiting_since.get(journal.id, float("inf")) >= FORGET_SECONDS
-        if not table.id and (is_late or journal.id in ended):
+            self._waiting_since[journal.id] = waiting_since.get(journal.id, self._time.now())
+        has_timed_out = self._time.now() - self._waiting_since.get(journal.id, float("inf")) >= CLEANUP_TIMEOUT_S
+        if not table.id and (has_timed_out or journal.id in ended_ids):
             await self._catalog.changes.change_record(WITNESSES, str(journal.id), lambda _: None)
-        elif table.id and (is_late or not journal.witness or journal.witness in lacking):
+        elif table.id and (has_timed_out or not journal.witness or journal.witness in lacking):
             await change_table(
                 self._catalog,
                 table.name,

@@ -22,7 +22,7 @@ from trizone.dynamo.journals import JOURNALS
 from trizone.replicator.peers import PeerRegions
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.journal import DISSOLVED, OwnedJournal, catalog_status
-from trizone.replicator.strong.ownership import RENEW_SECONDS, JournalOwnership
+from trizone.replicator.strong.ownership import RENEW_INTERVAL_S, JournalOwnership
 from trizone.replicator.strong.store import delete_orphans
 from trizone.replicator.strong.voter import TIMING
 from trizone.replicator.strong.writer import StrongCall
@@ -30,7 +30,7 @@ from trizone.replicator.strong.writer import StrongCall
 METHOD: Final = "Regions/Journal"
 CALL_BYTES_MAX: Final = 128 << 20
 CALL_OVERHEAD: Final = 2 << 10
-SIZE_SECONDS: Final = 2.0
+SIZE_CHECK_INTERVAL_S: Final = 2.0
 FULL: Final = "The table's journal has reached journal_bytes_max, because one of its regions does not apply it"
 
 _log = logging.getLogger(__name__)
@@ -45,7 +45,7 @@ class JournalHost:
         self._tasks = Tasks()
         self._running: asyncio.Task[None] | None = None
         self._sweeping: asyncio.Task[None] | None = None
-        self._swept: frozenset[int] | None = None
+        self._journals_since_sweep: frozenset[int] | None = None
         self._term: _OwnerTerm | None = None
 
     async def wake(self) -> None:
@@ -56,8 +56,8 @@ class JournalHost:
         journals = frozenset(catalog.journals())
         if journals and (self._running is None or self._running.done()):
             self._running = self._tasks.restarting("journals", self._run)
-        if self._swept is not None and self._swept <= journals:
-            self._swept = journals
+        if self._journals_since_sweep is not None and self._journals_since_sweep <= journals:
+            self._journals_since_sweep = journals
         elif self._sweeping is None or self._sweeping.done():
             self._sweeping = self._tasks.restarting("journal_sweep", partial(self._sweep, journals))
 
@@ -84,7 +84,7 @@ class JournalHost:
     async def _sweep(self, journals: frozenset[int]) -> None:
         with suppress(ApiError):
             await delete_orphans(self._context)
-            self._swept = journals
+            self._journals_since_sweep = journals
 
     async def _run(self) -> None:
         while self._context.catalog.journals():
@@ -93,7 +93,7 @@ class JournalHost:
                 await self._own()
             except ApiError as error:
                 _log.info("the region's journals cannot be reached: %s", error.message)
-                await asyncio.sleep(RENEW_SECONDS)
+                await asyncio.sleep(RENEW_INTERVAL_S)
 
     async def _own(self) -> None:
         _log.info("this replicator owns the region's journals")
@@ -117,19 +117,19 @@ class _OwnerTerm:
         self._catalog_at = (0, 0)
         self._links: dict[str, OwnerStream] = {}
         self._streams: dict[BatchedStream, int] = {}  # with the id of the last request
-        self._unknown: list[StrongCall] = []
+        self._awaiting_catalog: list[StrongCall] = []
         self._call_bytes = 0
         self._is_full = False
         self._follow_catalog()
         self._tasks.repeating("journal_beats", self._tick, lambda: TIMING.beat)
-        self._tasks.repeating("journal_size", self._measure, lambda: SIZE_SECONDS)
+        self._tasks.repeating("journal_size", self._check_size, lambda: SIZE_CHECK_INTERVAL_S)
 
     def status(self) -> list[regions_pb2.JournalStatus]:
-        found = []
+        statuses = []
         for journal in self.journals.values():
-            found.append(status := journal.status())
+            statuses.append(status := journal.status())
             status.trouble = status.trouble or (FULL if self._is_full and journal.is_held_back else "")
-        return found
+        return statuses
 
     async def stop(self) -> None:
         try:
@@ -167,9 +167,9 @@ class _OwnerTerm:
             elif request.journal in self.journals:
                 self._start(call)
             else:
-                if not self._unknown:
-                    self._tasks.restarting("journal_lookup", self._look_up)
-                self._unknown.append(call)
+                if not self._awaiting_catalog:
+                    self._tasks.restarting("journal_lookup", self._refresh_and_start)
+                self._awaiting_catalog.append(call)
 
     def _start(self, call: StrongCall) -> None:
         if (journal := self.journals.get(call.request.journal)) is None or not journal.table.id:
@@ -183,9 +183,9 @@ class _OwnerTerm:
         self._call_bytes -= size
         stream.send(regions_pb2.StrongReplies(replies=[{"id": id_, "result": result}]).SerializeToString())
 
-    async def _look_up(self) -> None:
+    async def _refresh_and_start(self) -> None:
         """The router's catalog may be newer."""
-        calls, self._unknown = self._unknown, []
+        calls, self._awaiting_catalog = self._awaiting_catalog, []
         await self._context.catalog.refresh()
         self._follow_catalog()
         for call in calls:
@@ -214,7 +214,7 @@ class _OwnerTerm:
         for journal in self.journals.values():
             journal.tick()
 
-    async def _measure(self) -> None:
+    async def _check_size(self) -> None:
         if any(journal.is_held_back for journal in self.journals.values()):
             with suppress(ApiError):
                 self._is_full = await self._context.rows.partition_size() > self._context.settings.journal_bytes_max

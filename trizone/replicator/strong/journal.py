@@ -25,10 +25,10 @@ from trizone.replicator.strong.store import JournalStore
 from trizone.replicator.strong.voter import JournalVoter
 from trizone.replicator.strong.writer import JournalWriter, StrongCall
 
-PAUSE_SECONDS: Final = 0.5
-CUT_OFF_SECONDS: Final = 10.0
+RETRY_INTERVAL_S: Final = 0.5
+CUT_OFF_TIMEOUT_S: Final = 10.0
 """Without a leader for this long, calls fail at once."""
-HELD_BACK_SECONDS: Final = 10.0
+HELD_BACK_TIMEOUT_S: Final = 10.0
 """A journal that still has an entry of this age is waiting for a region."""
 CUT_OFF: Final = "This region cannot reach another region of the table, so it serves only eventually consistent reads"
 DISSOLVED: Final = "The table's strong consistency across regions has ended"
@@ -118,8 +118,8 @@ class OwnedJournal:
         self._context, self._links = context, links
         self._calls: list[StrongCall] = []
         self._error, self._is_lost = "", False
-        self._led_at = self._trimmed_at = context.clock.boottime()
-        self._last_then = 0  # the end of the log at `_trimmed_at`
+        self._leader_seen_at = self._trimmed_at = context.clock.boottime()
+        self._last_position_then = 0  # the end of the log at `_trimmed_at`
         self._changed = asyncio.Event()
 
     @property
@@ -131,7 +131,7 @@ class OwnedJournal:
     @property
     def is_held_back(self) -> bool:
         """Whether the journal grows because a region does not apply it."""
-        return self._context.clock.boottime() - self._trimmed_at > HELD_BACK_SECONDS
+        return self._context.clock.boottime() - self._trimmed_at > HELD_BACK_TIMEOUT_S
 
     @property
     def refusal(self) -> str:
@@ -142,7 +142,7 @@ class OwnedJournal:
             return DISSOLVED
         if self.open is not None and self.open.survivor:
             return f"{DISSOLVED}, and it stays in {self.open.survivor}"
-        return CUT_OFF if self._context.clock.boottime() - self._led_at > CUT_OFF_SECONDS else ""
+        return CUT_OFF if self._context.clock.boottime() - self._leader_seen_at > CUT_OFF_TIMEOUT_S else ""
 
     def add(self, call: StrongCall) -> None:
         """Start a call, or keep it until the journal is open."""
@@ -158,9 +158,9 @@ class OwnedJournal:
 
     def receive(self, message: regions_pb2.JournalMessage) -> None:
         """Handle a message from another region."""
-        self._step(lambda opened: opened.voter.receive(message))
+        self._call_open(lambda opened: opened.voter.receive(message))
         if self.open is not None and self.open.voter.leader:  # a region that is back serves before its next beat
-            self._led_at = self._context.clock.boottime()
+            self._leader_seen_at = self._context.clock.boottime()
 
     def tick(self) -> None:
         """Call once per beat."""
@@ -170,8 +170,8 @@ class OwnedJournal:
                 call.give_up(refusal or "The table's regions did not agree in time")
         self._calls = [call for call in self._calls if call.answer is not None]
         if not self.journal.voters:
-            self._led_at = self._trimmed_at = now
-        self._step(partial(self._tick_open, now))
+            self._leader_seen_at = self._trimmed_at = now
+        self._call_open(partial(self._tick_open, now))
         if refusal or (self.open is not None and self.open.error is not None):
             self._changed.set()
 
@@ -196,13 +196,13 @@ class OwnedJournal:
             while True:
                 try:
                     if self.journal.state == "FORCED":
-                        await self._go_on_alone()
+                        await self._detach()
                     elif self.journal.voters and not self._is_lost:
                         await self._serve()
                 except ApiError as error:
                     self._error = f"The journal's copy cannot be written: {error.message}"
                     _log.info("the journal of %s starts over: %s", self.table.name, error.message)
-                await asyncio.sleep(PAUSE_SECONDS if self._error else PAUSE_SECONDS / 5)
+                await asyncio.sleep(RETRY_INTERVAL_S if self._error else RETRY_INTERVAL_S / 5)
         finally:
             for call in self._calls:
                 call.give_up("The table's journal has moved or ended")
@@ -240,7 +240,7 @@ class OwnedJournal:
         with suppress(ApiError):
             await change_journal(self._context.catalog, self.table, change)
 
-    async def _go_on_alone(self) -> None:
+    async def _detach(self) -> None:
         """Apply the whole copy: with the leader's, an entry that is not known to be committed was acknowledged."""
         context = self._context
         if (store := await JournalStore.claim(context, self.journal.id)) is not None:
@@ -251,16 +251,16 @@ class OwnedJournal:
         opened.voter.tick()
         core = opened.voter.core
         if opened.voter.leader:
-            self._led_at = now
-        if core.first_position > self._last_then:
-            self._last_then, self._trimmed_at = core.last_position, now
+            self._leader_seen_at = now
+        if core.first_position > self._last_position_then:
+            self._last_position_then, self._trimmed_at = core.last_position, now
         if self.journal.state == "ENDING" and not opened.survivor:
             opened.writer.dissolve()
         opened.writer.drop_ended()
         if not opened.is_congested(opened.voter.leader):
             opened.writer.resend(at_once=False)
 
-    def _step(self, work: Callable[[OpenJournal], None]) -> None:
+    def _call_open(self, work: Callable[[OpenJournal], None]) -> None:
         """A failure in one journal must not stop the others."""
         if (opened := self.open) is not None and opened.error is None:
             try:

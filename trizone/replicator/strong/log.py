@@ -32,9 +32,9 @@ class JournalLog:
         self._hard_state = HardState(head.epoch, head.vote)
         self._shape = Log(self.summary())  # of the copy, which a long queue reaches in several flushes
         self._queued: deque[Entry] = deque()
-        self._waiting: list[Callable[[], None]] = []
-        self._wanted = asyncio.Event()
-        self._writing = False
+        self._flush_callbacks: list[Callable[[], None]] = []
+        self._flush_needed = asyncio.Event()
+        self._is_flushing = False
 
     def summary(self) -> LogSummary:
         """The copy as the consensus core wants it."""
@@ -52,45 +52,45 @@ class JournalLog:
         while entries and self._queued and self._queued[-1].position >= entries[0].position:
             self._queued.pop()
         self._queued += entries
-        self._wanted.set()
+        self._flush_needed.set()
 
     def after_flush(self, callback: Callable[[], None]) -> None:
         """Call back once all that is queued now is durable."""
-        if self._writing or self._wanted.is_set():
-            self._waiting.append(callback)
+        if self._is_flushing or self._flush_needed.is_set():
+            self._flush_callbacks.append(callback)
         else:
             callback()
 
     def trim(self) -> None:
         """Flush, if there are entries to delete, or to find out whether the disks have room again."""
         if self._trimmable or self.is_full:
-            self._wanted.set()
+            self._flush_needed.set()
 
-    async def run(self, flushed: Callable[[int, int], None], trimming: Callable[[int], None]) -> None:
+    async def run(self, on_flushed: Callable[[int, int], None], on_trim: Callable[[int], None]) -> None:
         """Flush until cancelled. Raises ApiError, after which the copy must be claimed again.
 
         `flushed` gets the last position and its epoch, and `trimming` the first position that will be left.
         """
         while True:
-            await self._wanted.wait()
-            self._wanted.clear()
-            callbacks, self._waiting, self._writing = self._waiting, [], True
+            await self._flush_needed.wait()
+            self._flush_needed.clear()
+            callbacks, self._flush_callbacks, self._is_flushing = self._flush_callbacks, [], True
             # Entries queued later may replace these. They come with a later epoch, so the callbacks' replies are stale.
-            left = len(self._queued)
+            remaining = len(self._queued)
             while True:
                 entries = self._next_entries()
-                await self._flush(entries, trimming)
+                await self._flush(entries, on_trim)
                 if entries:
-                    flushed(entries[-1].position, entries[-1].epoch)
-                if (left := left - len(entries)) <= 0 or not self._queued:
+                    on_flushed(entries[-1].position, entries[-1].epoch)
+                if (remaining := remaining - len(entries)) <= 0 or not self._queued:
                     break
-            self._writing = False
-            if not self._wanted.is_set():
-                callbacks, self._waiting = callbacks + self._waiting, []
+            self._is_flushing = False
+            if not self._flush_needed.is_set():
+                callbacks, self._flush_callbacks = callbacks + self._flush_callbacks, []
             for callback in callbacks:
                 callback()
             if self._trimmable > DELETES_MAX:
-                self._wanted.set()
+                self._flush_needed.set()
 
     @property
     def _trimmable(self) -> int:
@@ -104,7 +104,7 @@ class JournalLog:
             size += len(entries[-1].payload)
         return entries
 
-    async def _flush(self, entries: list[Entry], trimming: Callable[[int], None]) -> None:
+    async def _flush(self, entries: list[Entry], on_trim: Callable[[int], None]) -> None:
         shape, head = self._shape, self.store.head
         if entries:
             shape.cut(entries[0].position)
@@ -112,7 +112,7 @@ class JournalLog:
             shape.forget(shape.last_position)
         first = head.first + min(self._trimmable, DELETES_MAX + len(entries))
         if first > head.first:
-            trimming(first)
+            on_trim(first)
             shape.trim(first)
         head = replace(
             head,

@@ -11,7 +11,7 @@ from typing import Any, Final
 from trizone.cluster.internal_rows import condition_of
 from trizone.replicator.strong.context import JournalContext
 
-RENEW_SECONDS: Final = 0.5
+RENEW_INTERVAL_S: Final = 0.5
 UNCHANGED_READS: Final = 5
 """A standby takes over after it has read the same row this often. It cannot read while the holder cannot write."""
 _ROW: Final = "owner"
@@ -24,27 +24,27 @@ class JournalOwnership:
         self._context = context
         self._name = f"{context.settings.name} {context.settings.listen}"
         self._token = ""
-        self._has_looked = False
+        self._has_read_row = False
 
     async def acquire(self) -> None:
         """Wait until this process holds the row. One that has just started takes it from its namesake at once."""
-        seen, reads = None, 0
+        last_token, unchanged_reads = None, 0
         while True:
             row: Any = await self._context.rows.get(_ROW)
             token = row["token"]["S"] if row else ""
-            seen, reads = token, reads + 1 if token == seen else 0
-            is_own = not row or token == self._token or (not self._has_looked and row["holder"]["S"] == self._name)
-            self._has_looked = True
-            if (is_own or reads >= UNCHANGED_READS) and await self._replace(token):
+            last_token, unchanged_reads = token, unchanged_reads + 1 if token == last_token else 0
+            is_own = not row or token == self._token or (not self._has_read_row and row["holder"]["S"] == self._name)
+            self._has_read_row = True
+            if (is_own or unchanged_reads >= UNCHANGED_READS) and await self._swap_token(token):
                 return
-            await asyncio.sleep(RENEW_SECONDS)
+            await asyncio.sleep(RENEW_INTERVAL_S)
 
     async def renew(self) -> bool:
         """Whether this process still holds the row, after the interval."""
-        await asyncio.sleep(RENEW_SECONDS)
-        return await self._replace(self._token)
+        await asyncio.sleep(RENEW_INTERVAL_S)
+        return await self._swap_token(self._token)
 
-    async def _replace(self, token: str) -> bool:
+    async def _swap_token(self, token: str) -> bool:
         self._token = f"{self._context.new_id():x}"
         unchanged = condition_of("attribute_not_exists(#t) OR #t = :t", {":t": {"S": token}}, {"#t": "token"})
         row: Any = {"holder": {"S": self._name}, "token": {"S": self._token}}

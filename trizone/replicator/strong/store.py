@@ -23,7 +23,7 @@ from trizone.replicator.strong.context import JournalContext
 
 DELETES_MAX: Final = 32
 """Rows that one write deletes. The node reads each, and one may have a megabyte."""
-_HEADS: Final = "head/"
+_HEAD_PREFIX: Final = "head/"
 
 
 class JournalHead(msgspec.Struct, frozen=True):
@@ -62,7 +62,8 @@ class JournalStore:
         """Take the copy over; None if this region has none."""
         while (row := await context.rows.get(_head_name(journal))) is not None:
             claimed = replace(head := _head_of(row), generation=head.generation + 1)
-            if await context.rows.write_all({_head_name(journal): _row_of(claimed)}, _is(head), adds_no_items=True):
+            rows: dict[str, Item | None] = {_head_name(journal): _row_of(claimed)}
+            if await context.rows.write_all(rows, _head_unchanged(head), adds_no_items=True):
                 return cls(context, claimed)
         return None
 
@@ -70,23 +71,23 @@ class JournalStore:
         """Write the head and the entries, and delete those that now lie before `head.first`."""
         head = replace(head, flushes=self.head.flushes + 1)
         rows: dict[str, Item | None] = {_head_name(head.journal): _row_of(head)}
-        rows.update(dict.fromkeys(map(self._name, range(self.head.first, head.first))))
+        rows.update(dict.fromkeys(map(self._entry_name, range(self.head.first, head.first))))
         for entry in entries:
-            rows[self._name(entry.position)] = {
+            rows[self._entry_name(entry.position)] = {
                 "epoch": {"N": str(entry.epoch)},
                 "kind": {"N": str(entry.kind)},
                 "payload": {"B": b64encode(entry.payload).decode()},
             }
-        if not await self._rows.write_all(rows, _is(self.head), adds_no_items=adds_no_items):
-            raise _deposed()
+        if not await self._rows.write_all(rows, _head_unchanged(self.head), adds_no_items=adds_no_items):
+            raise _deposed_error()
         self.head = head
 
     async def read(self, first: int, last: int, max_bytes: int = PAGE_BYTES) -> list[Entry]:
         """Entries from `first` on, at least one. Unless they are committed, a later owner may have replaced them."""
-        rows: list[Any] = await self._rows.page(self._name(first), self._name(last), max_bytes)
-        if not rows or rows[0]["name"]["S"] != self._name(first):
-            raise _deposed()
-        if rows[-1]["name"]["S"] != self._name(first + len(rows) - 1):
+        rows: list[Any] = await self._rows.page(self._entry_name(first), self._entry_name(last), max_bytes)
+        if not rows or rows[0]["name"]["S"] != self._entry_name(first):
+            raise _deposed_error()
+        if rows[-1]["name"]["S"] != self._entry_name(first + len(rows) - 1):
             raise unavailable("A damaged store hides an entry of the journal")
         return [
             Entry(int(row["epoch"]["N"]), position, b64decode(row["payload"]["B"]), int(row["kind"]["N"]))
@@ -99,7 +100,7 @@ class JournalStore:
             await self.flush(replace(self.head, first=self.head.first + DELETES_MAX), (), adds_no_items=True)
         await self._rows.delete(_head_name(self.head.journal))
 
-    def _name(self, position: int) -> str:
+    def _entry_name(self, position: int) -> str:
         return f"log/{self.head.journal:016x}/{position:016x}"
 
 
@@ -115,7 +116,7 @@ async def create_copy(context: JournalContext, journal: int) -> int:
 
 async def delete_orphans(context: JournalContext) -> None:
     """Delete the copies whose journal the catalog no longer has."""
-    heads = [_head_of(row) for row in await context.rows.last(1 << 30, _HEADS)]
+    heads = [_head_of(row) for row in await context.rows.last(1 << 30, _HEAD_PREFIX)]
     at, journals = context.catalog.topology.at, context.catalog.journals()
     for head in heads:
         is_orphan = head.journal not in journals and head.made_at <= at
@@ -124,7 +125,7 @@ async def delete_orphans(context: JournalContext) -> None:
 
 
 def _head_name(journal: int) -> str:
-    return f"{_HEADS}{journal:016x}"
+    return f"{_HEAD_PREFIX}{journal:016x}"
 
 
 def _row_of(head: JournalHead) -> Item:
@@ -139,9 +140,9 @@ def _version(head: JournalHead) -> AttributeValue:
     return {"S": f"{head.generation}.{head.flushes}"}
 
 
-def _is(head: JournalHead) -> storage_pb2.Condition:
+def _head_unchanged(head: JournalHead) -> storage_pb2.Condition:
     return condition_of("version = :version", {":version": _version(head)})
 
 
-def _deposed() -> ApiError:
+def _deposed_error() -> ApiError:
     return unavailable("Another replicator has taken the journal over")

@@ -35,7 +35,7 @@ MEMORY_BYTES: Final = 256 << 10
 UNACKNOWLEDGED_BYTES_MAX: Final = 8 << 20
 APPEND_OVERHEAD: Final = 16 << 10
 """Counted for each Append, which bounds their number too."""
-RESEND_SECONDS: Final = 1.5
+RESEND_TIMEOUT_S: Final = 1.5
 """Entries and submissions are sent again after this long without an answer."""
 UNCOMMITTED_BYTES_MAX: Final = 64 << 20
 """Above this the leader drops submissions, which their regions send again."""
@@ -64,7 +64,7 @@ class VoterHost(Protocol):
 class _Follower:
     """What the leader knows of another region. `unacknowledged` has the last position and size of each Append."""
 
-    confirmed: float = NEVER
+    confirmed_at: float = NEVER
     applied: int = 0
     is_full: bool = False
     waiting_since: float = NEVER
@@ -83,7 +83,7 @@ class _BeatContact:
         return self.heard_at
 
     def confirmed_at(self, peer: int, epoch: int) -> float:  # noqa: ARG002
-        return self.followers[peer].confirmed
+        return self.followers[peer].confirmed_at
 
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:  # noqa: ARG002
         self.followers = {peer: _Follower() for peer in self.followers}
@@ -118,7 +118,7 @@ class JournalVoter:
         )
         self._election_timeout_s = self.core.election_timeout()
         self._admission: tuple[int, JournalAdmission] | None = None
-        self._held: dict[int, regions_pb2.JournalEntry] = {}  # until a new leader may write
+        self._deferred: dict[int, regions_pb2.JournalEntry] = {}  # until a new leader may write
         self._leader_durable = (0, 0)  # epoch and position
         self._announced = (0, 0)
         host.run(partial(log.run, self._flushed, self.core.snapshots.trimmed))
@@ -136,7 +136,7 @@ class JournalVoter:
         since = self._clock.boottime() - TIMING.election_max
         if self.core.leading is None or self._contact.changed_at > since:
             return []
-        return [self._regions[peer] for peer, each in self._contact.followers.items() if each.confirmed < since]
+        return [self._regions[peer] for peer, each in self._contact.followers.items() if each.confirmed_at < since]
 
     def submit(self, submission: regions_pb2.JournalEntry) -> None:
         """Take a submission to the leader, if one is known. It may get lost."""
@@ -159,7 +159,7 @@ class JournalVoter:
         if core.leading is not None:
             followers = self._contact.followers.values()
             self._log.trim_to = max(self._log.trim_to, min(self._log.applied, *(each.applied for each in followers)))
-            full = [self._log.is_full, *(each.is_full for each in followers if now - each.confirmed < TIMING.lease)]
+            full = [self._log.is_full, *(each.is_full for each in followers if now - each.confirmed_at < TIMING.lease)]
             self.lacks_room = any(full) and full.count(False) < 2
             self._beat(now)
         self._log.trim()
@@ -185,7 +185,7 @@ class JournalVoter:
             case "beat":
                 self._answer_beat(message, now)
             case "beat_reply" if core.leading is not None and message.beat_reply.epoch == core.epoch:
-                self._beat_answered(sender, message.beat_reply, now)
+                self._handle_beat_reply(sender, message.beat_reply, now)
             case "submission" if core.leading is not None:
                 self._propose(message.submission)
 
@@ -208,8 +208,8 @@ class JournalVoter:
             self._host.committed(effects.apply)
             self._perform(self.core.applied_to(effects.apply[-1].position))  # a slow table must not stop the leader
         if effects.role_changed:
-            held, self._held = self._held, {}
-            for submission in held.values() if self.core.leading is not None else ():
+            deferred, self._deferred = self._deferred, {}
+            for submission in deferred.values() if self.core.leading is not None else ():
                 self._propose(submission)
             self._host.leader_changed()
 
@@ -246,7 +246,7 @@ class JournalVoter:
         core = self.core
         assert core.leading is not None
         if not core.may_write():
-            self._held[submission.id] = submission
+            self._deferred[submission.id] = submission
         elif core.log.memory_bytes < UNCOMMITTED_BYTES_MAX:
             if self._admission is None or self._admission[0] != core.epoch:
                 self._admission = core.epoch, JournalAdmission(core.leading.first_of_epoch)
@@ -258,13 +258,13 @@ class JournalVoter:
         while sum(size for _, size in unacknowledged) < UNACKNOWLEDGED_BYTES_MAX:
             if unacknowledged and self._host.is_congested(self._regions[peer]):
                 return  # the next acknowledgement goes on
-            made = self.core.sending.append_for(peer, BATCH_BYTES if unacknowledged else SMALL_BATCH_BYTES)
-            if made is None:
+            append = self.core.sending.append_for(peer, BATCH_BYTES if unacknowledged else SMALL_BATCH_BYTES)
+            if append is None:
                 return
-            if isinstance(made, Fetch):
-                self._host.run(partial(self._fetch, made))
+            if isinstance(append, Fetch):
+                self._host.run(partial(self._fetch, append))
             else:
-                self._send_append(made)
+                self._send_append(append)
 
     async def _fetch(self, fetch: Fetch) -> None:
         entries = await self._log.store.read(fetch.first_position, self.core.log.memory_first - 1, fetch.max_bytes)
@@ -305,12 +305,12 @@ class JournalVoter:
         for peer in self._contact.followers:
             self._send(peer, regions_pb2.JournalMessage(beat=beat))
 
-    def _beat_answered(self, peer: int, reply: regions_pb2.JournalBeatReply, now: float) -> None:
+    def _handle_beat_reply(self, peer: int, reply: regions_pb2.JournalBeatReply, now: float) -> None:
         follower = self._contact.followers[peer]
         if reply.follows:
-            follower.confirmed, follower.applied = max(follower.confirmed, reply.sent), reply.applied
+            follower.confirmed_at, follower.applied = max(follower.confirmed_at, reply.sent), reply.applied
             follower.is_full = reply.is_full
-        if now - follower.waiting_since > RESEND_SECONDS if follower.unacknowledged else not reply.follows:
+        if now - follower.waiting_since > RESEND_TIMEOUT_S if follower.unacknowledged else not reply.follows:
             follower.unacknowledged.clear()
             self.core.sending.lane_broken(peer)
             self._replicate(peer)

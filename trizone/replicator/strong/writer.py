@@ -28,15 +28,15 @@ from trizone.dynamo.errors import (
 from trizone.dynamo.table import Table
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.log import JournalLog
-from trizone.replicator.strong.voter import RESEND_SECONDS, SMALL_BATCH_BYTES
+from trizone.replicator.strong.voter import RESEND_TIMEOUT_S, SMALL_BATCH_BYTES
 
 ROUND_WRITES_MAX: Final = 200
 BATCH_BYTES: Final = 512 << 10
 SUBMITTED_BYTES_MAX: Final = 16 << 20
-PAUSE_SECONDS: Final = 0.02
+STALE_RETRY_INTERVAL_S: Final = 0.02
 
 StrongAnswer: TypeAlias = Callable[[storage_pb2.ActionResult], None]
-_PASSED: Final = storage_pb2.ActionResult(write=storage_pb2.WriteReply())
+_BARRIER_PASSED: Final = storage_pb2.ActionResult(write=storage_pb2.WriteReply())
 
 
 @dataclass(slots=True, eq=False)
@@ -66,9 +66,9 @@ class StrongCall:
         if answer is not None:
             answer(result)
 
-    def give_up(self, why: str) -> None:
+    def give_up(self, reason: str) -> None:
         """Answer with an error that SDKs retry."""
-        cause = f"{why}; try again"
+        cause = f"{reason}; try again"
         self.end(failed_action(may_repeat(cause) if self.is_submitted else unavailable(cause)))
 
 
@@ -78,10 +78,10 @@ class _Submission:
 
     entry: regions_pb2.JournalEntry
     writes: list[StrongCall] = field(default_factory=list)
-    others: list[StrongCall] = field(default_factory=list)
+    barrier_waiters: list[StrongCall] = field(default_factory=list)
     size: int = 0
     sent_at: float = 0.0
-    resend_timeout_s: float = RESEND_SECONDS
+    resend_timeout_s: float = RESEND_TIMEOUT_S
     is_committed: bool = False
 
 
@@ -102,7 +102,7 @@ class JournalWriter:
         self._barriers: list[StrongCall] = []
         self._submitted: dict[int, _Submission] = {}
         self._submitted_bytes = 0
-        self._wanted = asyncio.Event()
+        self._wakeup = asyncio.Event()
 
     def add(self, call: StrongCall) -> None:
         """Start a call."""
@@ -111,7 +111,7 @@ class JournalWriter:
             queue = self._by_key.setdefault(call.key, deque())
             queue.append(call)
             if len(queue) == 1:
-                self._again(call)
+                self._queue_for_evaluation(call)
         else:
             if not self._barriers:  # they share the next one, never one that is under way
                 asyncio.get_running_loop().call_soon(self._submit_barrier)
@@ -120,7 +120,7 @@ class JournalWriter:
     def dissolve(self) -> None:
         """Submit the journal's last entry, unless it is under way."""
         if not any(each.entry.ends for each in self._submitted.values()):
-            submission = self._new(0)
+            submission = self._new_submission(0)
             submission.entry.ends = True
             self._send(submission)
 
@@ -141,7 +141,7 @@ class JournalWriter:
 
     def applied(self, entry: regions_pb2.JournalEntry) -> None:
         """An entry is applied. The first one of a submission decides its writes."""
-        if (submission := self._take(entry.id)) is None:
+        if (submission := self._pop_submission(entry.id)) is None:
             return
         lost, refused = set(entry.lost), {*entry.lost, *entry.expired}
         for index, call in enumerate(submission.writes):
@@ -154,13 +154,13 @@ class JournalWriter:
                 self._finish(call, failed_action(replicated_write_conflict()))
             else:
                 call.passed_barrier = True
-                self._again(call)
-        for call in submission.others:
+                self._queue_for_evaluation(call)
+        for call in submission.barrier_waiters:
             call.passed_barrier = True
             if call.key:
-                self._again(call)
+                self._queue_for_evaluation(call)
             else:
-                call.end(_PASSED)
+                call.end(_BARRIER_PASSED)
 
     def drop_ended(self) -> None:
         """Forget the calls that have been given up, and the submissions that nobody waits for."""
@@ -168,11 +168,11 @@ class JournalWriter:
             if len(queue) > 1:
                 self._by_key[key] = deque(call for index, call in enumerate(queue) if call.answer or not index)
         for id_, submission in list(self._submitted.items()):
-            calls = submission.writes + submission.others
+            calls = submission.writes + submission.barrier_waiters
             if calls and not any(call.answer for call in calls):
-                self._take(id_)
+                self._pop_submission(id_)
                 for call in calls:
-                    self._finish(call, _PASSED)
+                    self._finish(call, _BARRIER_PASSED)
 
     def void(self) -> None:
         """The journal has ended, so nothing that is under way will be written."""
@@ -183,8 +183,8 @@ class JournalWriter:
     async def run(self) -> None:
         """Evaluate and submit the writes that are ready, one round at a time, until cancelled."""
         while True:
-            await self._wanted.wait()
-            self._wanted.clear()
+            await self._wakeup.wait()
+            self._wakeup.clear()
             while self._ready and self._submitted_bytes < SUBMITTED_BYTES_MAX:
                 await self._round()
 
@@ -193,24 +193,24 @@ class JournalWriter:
         base = self._log.applied  # before the evaluation, which then sees at least this much
         groups = self._next_groups(table)
         results = await context.executor.call_all([_evaluation(table, group) for group in groups])
-        submission = self._new(base)
+        submission = self._new_submission(base)
         for group, result in zip(groups, results, strict=True):
             if isinstance(result, StalePlanError):
                 self._ready += group
             elif isinstance(result, ApiError) or result.HasField("failure"):
                 for call in group:
-                    self._finish(call, _unwritten(result))
+                    self._finish(call, _evaluation_failure(result))
             else:
                 self._ready += group[len(result.transact.results) :]
                 for call, each, row in zip(group, result.transact.results, result.transact.rows, strict=False):
-                    self._evaluated(call, each, row, submission)
+                    self._handle_evaluation(call, each, row, submission)
                 if submission.size >= BATCH_BYTES:
                     self._send(submission)
-                    submission = self._new(base)
-        if submission.writes or submission.others:
+                    submission = self._new_submission(base)
+        if submission.writes or submission.barrier_waiters:
             self._send(submission)
         if any(isinstance(result, StalePlanError) for result in results):
-            await asyncio.sleep(PAUSE_SECONDS)
+            await asyncio.sleep(STALE_RETRY_INTERVAL_S)
 
     def _next_groups(self, table: Table) -> list[list[StrongCall]]:
         """The next writes by partition."""
@@ -227,7 +227,7 @@ class JournalWriter:
                 size += call.request.ByteSize()
         return list(groups.values())
 
-    def _evaluated(
+    def _handle_evaluation(
         self, call: StrongCall, result: storage_pb2.ActionResult, row: storage_pb2.RegionalRow, submission: _Submission
     ) -> None:
         call.is_admitted = True
@@ -239,14 +239,14 @@ class JournalWriter:
             submission.entry.rows.append(row)
             submission.size += len(row.key) + len(row.body) + len(result.write.attributes)
         else:
-            submission.others.append(call)
+            submission.barrier_waiters.append(call)
 
     def _submit_barrier(self) -> None:
-        submission = self._new(0)
-        submission.others, self._barriers = self._barriers, []
+        submission = self._new_submission(0)
+        submission.barrier_waiters, self._barriers = self._barriers, []
         self._send(submission)
 
-    def _new(self, base: int) -> _Submission:
+    def _new_submission(self, base: int) -> _Submission:
         context = self._context
         return _Submission(regions_pb2.JournalEntry(id=context.new_id(), region=context.settings.region, base=base))
 
@@ -256,15 +256,15 @@ class JournalWriter:
         submission.sent_at = self._context.clock.boottime()
         self._submit(submission.entry)
 
-    def _take(self, id_: int) -> _Submission | None:
+    def _pop_submission(self, id_: int) -> _Submission | None:
         if (submission := self._submitted.pop(id_, None)) is not None:
             self._submitted_bytes -= submission.size
-            self._wanted.set()
+            self._wakeup.set()
         return submission
 
-    def _again(self, call: StrongCall) -> None:
+    def _queue_for_evaluation(self, call: StrongCall) -> None:
         self._ready.append(call)
-        self._wanted.set()
+        self._wakeup.set()
 
     def _finish(self, call: StrongCall, result: storage_pb2.ActionResult) -> None:
         """Answer the call, and start the next write of its item."""
@@ -272,7 +272,7 @@ class JournalWriter:
         if queue := self._by_key.get(call.key):
             queue.popleft()
             if queue:
-                self._again(queue[0])
+                self._queue_for_evaluation(queue[0])
             else:
                 del self._by_key[call.key]
 
@@ -284,7 +284,7 @@ def _evaluation(table: Table, group: list[StrongCall]) -> Call:
     return Call(table, group[0].key, evaluate, brief=all(call.request.brief for call in group))
 
 
-def _unwritten(result: storage_pb2.Reply | ApiError) -> storage_pb2.ActionResult:
+def _evaluation_failure(result: storage_pb2.Reply | ApiError) -> storage_pb2.ActionResult:
     """The result of a write whose evaluation has failed."""
     if not isinstance(result, ApiError):
         return storage_pb2.ActionResult(failure=result.failure)
