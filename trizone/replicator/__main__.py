@@ -1,4 +1,4 @@
-"""A replicator's process: reads settings and wires up the real clock, randomness and network."""
+"""Entry point of the replicator process: reads its settings and runs it with the real clock, randomness and network."""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Applies changes from other regions to this region's partitions."""
+"""Applies changes from other regions to this region's partitions.
+
+This is the receiving end of `link.py` and of the repairs of `compare.py`. Regions split their tables independently, so
+the rows of one request are regrouped by local partition. Each partition's leader then decides by last writer wins
+whether a row *won* and is written, or *lost*.
+"""
 
 from __future__ import annotations
 
@@ -24,14 +29,14 @@ class NotInRegionError(Exception):
 
 
 class ApplyCaller(RoutingView, Protocol):
-    """The awaitable interface of the request executor."""
+    """The part of the request executor that applying and comparing use."""
 
     async def call(self, call: Call) -> storage_pb2.Reply:
-        """The reply, never a refusal. Raises ApiError."""
+        """Send a request to a partition and return its reply, never a refusal. Raises ApiError."""
         ...
 
     async def call_all(self, calls: Sequence[Call]) -> list[storage_pb2.Reply | ApiError]:
-        """The result of each call, in order."""
+        """Send all calls, and return the reply or error of each, in order."""
         ...
 
 
@@ -44,12 +49,16 @@ class ApplyCatalog(Protocol):
         ...
 
     async def refresh(self) -> None:
-        """Look for a newer one."""
+        """Fetch a newer view, if there is one."""
         ...
 
 
 def named_table(topology: Topology, own_region: str, name: regions_pb2.TableName) -> Table:
-    """The table that a request of another region means. Raises NotInRegionError."""
+    """Return the local table that another region's request names. Raises NotInRegionError.
+
+    Both regions must be current replicas, with the same entries that the sender knows: `name.since` identifies this
+    region's and `name.life` the sender's. So a region that rejoined is not confused with its earlier replica.
+    """
     if name.to_region != own_region:
         raise NotInRegionError(f"This is region {own_region}, not {name.to_region}")
     table = topology.table_named(name.table)
@@ -64,7 +73,7 @@ def named_table(topology: Topology, own_region: str, name: regions_pb2.TableName
 
 
 class RegionApplier:
-    """Answers Regions/Apply and Regions/Mend."""
+    """Serves `Regions/Apply` and `Regions/Mend`."""
 
     def __init__(self, region: str, catalog: ApplyCatalog, requests: ApplyCaller) -> None:
         self._region = region
@@ -72,7 +81,8 @@ class RegionApplier:
         self._requests = requests
 
     async def apply(self, request: regions_pb2.ApplyRequest) -> regions_pb2.ApplyReply:
-        """Apply the changes of one remote partition, and reply once they are durable here."""
+        """Apply the changes of one remote partition. The reply's `taken` is the position up to which they are durable.
+        """
         return await self._with_retries(
             lambda: self._apply(request), lambda text: regions_pb2.ApplyReply(error_type="Passing", error=text)
         )
@@ -82,6 +92,7 @@ class RegionApplier:
         return await self._with_retries(lambda: self._mend(request), lambda text: regions_pb2.MendReply(error=text))
 
     async def _with_retries(self, work: Callable[[], Awaitable[R]], error_reply: Callable[[str], R]) -> R:
+        """Run `work`, again after a split or schema change, and turn failures into a reply with `error_reply`."""
         for _ in range(ATTEMPTS_MAX):
             try:
                 return await work()
@@ -114,7 +125,7 @@ class RegionApplier:
                 raise result
             if result.HasField("failure"):
                 return regions_pb2.ApplyReply(error_type=result.failure.type, error=result.failure.message)
-            reply.taken = min(reply.taken, result.write.taken)
+            reply.taken = min(reply.taken, result.write.taken)  # the sender resends what any partition has not taken
             reply.won += result.write.won
             reply.lost += result.write.lost
         return reply
@@ -127,7 +138,8 @@ class RegionApplier:
 async def mend(
     requests: ApplyCaller, topology: Topology, table: Table, rows: Iterable[storage_pb2.RegionalRow], read_ms: int
 ) -> regions_pb2.MendReply:
-    """Write the rows that win conflict resolution. Raises ApiError."""
+    """Write those of a comparison's rows that win, and count them. `read_ms` is when they were read. Raises ApiError.
+    """
     calls = [
         Call(table, group[0].key, storage_pb2.RegionalWrite(rows=group, read_ms=read_ms))
         for group in by_partition(topology, table, rows)
@@ -146,7 +158,7 @@ async def mend(
 def by_partition(
     topology: Topology, table: Table, rows: Iterable[storage_pb2.RegionalRow]
 ) -> list[list[storage_pb2.RegionalRow]]:
-    """The rows of each partition here, in their order. Raises NotInRegionError."""
+    """Group rows by the local partition that owns their key, keeping their order. Raises NotInRegionError."""
     groups: dict[int, list[storage_pb2.RegionalRow]] = {}
     for row in rows:
         try:

@@ -1,4 +1,8 @@
-"""The replicator's client for its own region's catalog, which it polls and changes through auto-admin."""
+"""The replicator's client for its own region's catalog, which it polls and changes through auto-admin.
+
+A *witness* is a region's record of a strong table for which it keeps only the journal. It has the form of a `Table`
+with the id 0.
+"""
 
 from __future__ import annotations
 
@@ -17,38 +21,40 @@ RETRY_INTERVAL_S: Final = 0.05
 
 
 class RegionCatalog(CatalogClient):
-    """The replicator refreshes it in every round, so it needs no watch."""
+    """A cached copy of the catalog. The replicator refreshes it in every membership round, so it needs no watch."""
 
     @property
     def known(self) -> bool:
-        """Whether there is a view that names storage nodes: an auto-admin that has lost its disk has none."""
+        """Whether the copy is usable: it lists storage nodes, which that of an auto-admin with a lost disk does not."""
         return bool(self._topology.nodes)
 
     async def _ask(self) -> bool:
+        """Refresh from auto-admin, or from storage nodes if that yields nothing. Return whether auto-admin answered."""
         answered = await self._ask_leader(COPY_TIMEOUT)
         if not answered or not self.known:
             await self._ask_nodes(COPY_TIMEOUT)
         return answered
 
     def global_tables(self) -> list[Table]:
-        """All global tables, in order of their names."""
+        """Return all global tables, strong ones included, sorted by name."""
         topology = self._topology
         tables = [topology.table_named(name) for name in topology.table_names()]
         return [table for table in tables if table is not None and table.region]
 
     def advertised(self) -> list[Table]:
-        """What the other regions hear of: the global tables, and the witnesses."""
+        """Return the definitions that are sent to other regions: the global tables and the witnesses."""
         return [*self.global_tables(), *WITNESSES.all(self._topology.records).values()]
 
     def journals(self) -> dict[int, Table]:
-        """The tables and witnesses that have a journal, by its id."""
+        """Return the tables and witnesses that have a journal, by the journal's id."""
         return {each.journal.id: each for each in self.advertised() if each.journal is not None}
 
 
 async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Table], Table]) -> Table | None:
-    """Apply `change` to the table by compare-and-set, retrying on conflict.
+    """Apply `change` to the table's definition by compare-and-set, retrying on conflict.
 
-    Returns None if the table does not exist. Raises ApiError from `change` or from auto-admin.
+    Returns the resulting table, or None if it does not exist. Raises ApiError from `change`, from auto-admin, or after
+    `ATTEMPTS_MAX` conflicts.
     """
     for _ in range(ATTEMPTS_MAX):
         table = catalog.topology.table_named(name)

@@ -1,8 +1,11 @@
 """Anti-entropy: compares a table with another region's copy and repairs differences by last writer wins.
 
-Regions compare checksums of hash ranges and subdivide those that differ. For the smallest ranges they exchange rows,
-and each keeps the winners. A differing range is first rechecked after a pause, because changes in flight also cause
-differences. Under steady writes some remain, so only a repair of a write that replication had delivered is an error.
+Regions compare checksums of ranges of key hashes and subdivide those that differ. For the smallest ranges they exchange
+rows, and each keeps the winners; this is called *mending*. A differing range is first rechecked after a pause, because
+changes in flight also cause differences. Under steady writes some remain, so only a repair of a write that replication
+had delivered is logged as an error.
+
+The replicator compares periodically, after a region has left, and for `trizone regions compare`.
 """
 
 from __future__ import annotations
@@ -29,6 +32,7 @@ from trizone.replicator.apply import ApplyCaller, NotInRegionError, mend, named_
 from trizone.replicator.peers import CALL_TIMEOUT_S, PeerError, PeerRegions
 
 FIRST_RANGES: Final = 16
+"""A comparison begins with this many ranges."""
 CUT: Final = 16
 """A differing range is split into this many parts."""
 SMALL_ITEMS: Final = 200
@@ -39,6 +43,7 @@ PEER_SLOWDOWN_MAX: Final = 4
 _ALL_STAMPS: Final = 1 << 64
 _HASH_COUNT: Final = 1 << 8 * HASH_SIZE
 _MODULUS: Final = 1 << 128
+"""Checksums are 16 bytes long, and add up modulo this."""
 
 _Rows = Sequence[storage_pb2.RegionalRow]
 
@@ -47,7 +52,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class HashRange:
-    """Hashes from `low` to `high`, both included, as numbers."""
+    """The partition key hashes from `low` to `high`, both included, as integers."""
 
     low: int
     high: int
@@ -59,7 +64,6 @@ class HashRange:
         return [HashRange(low, high - 1) for low, high in pairwise(bounds) if low < high]
 
     def to_wire(self) -> regions_pb2.Range:
-        """The range as a protobuf message."""
         return regions_pb2.Range(low=self.low.to_bytes(HASH_SIZE, "big"), high=self.high.to_bytes(HASH_SIZE, "big"))
 
 
@@ -68,7 +72,7 @@ WHOLE: Final = HashRange(0, _HASH_COUNT - 1)
 
 @dataclass(frozen=True, slots=True)
 class RangeSum:
-    """What a range holds: the sum of the hashes of its items, and how many there are."""
+    """The checksum of a range: the sum of its items' hashes, and the number of items."""
 
     sum: bytes
     items: int
@@ -76,13 +80,17 @@ class RangeSum:
 
 @dataclass(slots=True)
 class _Repair:
-    """Counts the items that a region lacked although their stamp is not above `delivered`."""
+    """Separates real divergence from writes in flight, during one comparison.
+
+    Replication has delivered all writes up to the stamp `delivered`. `diverged` counts those that a region lacked
+    anyway.
+    """
 
     delivered: int = _ALL_STAMPS
     diverged: int = 0
 
     async def mend(self, rows: _Rows, write: Callable[[_Rows], Awaitable[int]]) -> int:
-        """Write the rows, and return how many won."""
+        """Write the rows with `write`, which returns how many won, and return the total."""
         delivered_rows = [row for row in rows if row.stamp <= self.delivered]
         recent_rows = [row for row in rows if row.stamp > self.delivered]
         won = await write(delivered_rows) if delivered_rows else 0
@@ -91,7 +99,7 @@ class _Repair:
 
 
 class Comparer:
-    """Compares this region's tables with others', and answers those that compare theirs with this one's."""
+    """Compares this region's tables with other regions' copies, and serves the comparisons that those run."""
 
     def __init__(
         self,
@@ -102,7 +110,7 @@ class Comparer:
         sleep: Callable[[float], Awaitable[None]],
         delivered: Callable[[Table], Awaitable[int]],
     ) -> None:
-        """`delivered` is `Horizon.delivered`."""
+        """`delivered(table)` returns a stamp up to which every region has every write: see `Horizon.delivered`."""
         self._delivered_stamp = delivered
         self._region = region
         self._topology = topology
@@ -113,7 +121,7 @@ class Comparer:
     # --- requests from other regions ---
 
     async def serve_digest(self, request: regions_pb2.DigestRequest) -> regions_pb2.DigestReply:
-        """Regions/Digest."""
+        """Serve `Regions/Digest`: return the checksum of each requested range."""
         reply = regions_pb2.DigestReply()
         try:
             table = named_table(self._topology(), self._region, request.table)
@@ -126,7 +134,7 @@ class Comparer:
         return reply
 
     async def serve_rows(self, request: regions_pb2.RowsRequest) -> regions_pb2.RowsReply:
-        """Regions/Rows."""
+        """Serve `Regions/Rows`: return a page of a range's items or tombstones."""
         try:
             table = named_table(self._topology(), self._region, request.table)
             return await self._rows_here(table, request.range, request.after, tombstones=request.tombstones)
@@ -136,7 +144,7 @@ class Comparer:
     # --- comparing ---
 
     async def compare(self, table: Table, region: str) -> regions_pb2.Comparison:
-        """Compare with one region and repair the differences. Peer failures do not raise."""
+        """Compare with one region and repair the differences in both. Failures are reported in the result's `error`."""
         result = regions_pb2.Comparison(region=region)
         theirs, own = replica_of(table, region), replica_of(table, self._region)
         if theirs is None or own is None:
@@ -166,6 +174,7 @@ class Comparer:
     async def _compare(
         self, table: Table, name: regions_pb2.TableName, result: regions_pb2.Comparison, repair: _Repair
     ) -> None:
+        """Narrow the differences down to small ranges, check those again after a pause, and mend what still differs."""
         to_split = await self._differing_ranges(table, name, WHOLE.cut(FIRST_RANGES), result, count=True)
         small: list[HashRange] = []
         while to_split:
@@ -194,7 +203,10 @@ class Comparer:
         *,
         count: bool = False,
     ) -> list[tuple[HashRange, int]]:
-        """The ranges that differ, each with the larger number of items in it."""
+        """Return the ranges whose checksums differ, each with the larger of the two regions' item counts.
+
+        With `count`, the ranges cover the whole table, and their items are added to the totals in `result`.
+        """
         wire = [range_.to_wire() for range_ in ranges]
         request = regions_pb2.DigestRequest(table=name, ranges=wire)
         now = asyncio.get_running_loop().time
@@ -214,6 +226,8 @@ class Comparer:
         return differing
 
     async def _sum_here(self, table: Table, range_: regions_pb2.Range) -> RangeSum:
+        """Compute the local checksum of a range, over all partitions that overlap it."""
+
         async def sum_of(partition: Partition) -> tuple[int, int]:
             total, items, after = 0, 0, b""
             while True:
@@ -267,7 +281,7 @@ class Comparer:
     async def _rows_here(
         self, table: Table, range_: regions_pb2.Range, after: bytes, *, tombstones: bool
     ) -> regions_pb2.RowsReply:
-        """The next rows of a range, of the first partition that has any."""
+        """Read the next page of a range after the row key `after`, from the first partition that has any rows."""
         end = KeyRange.of_hashes(range_.low, range_.high).high
         read = storage_pb2.ReadRange(low=range_.low, high=range_.high, after=after, tombstones=tombstones)
         for partition in self._requests.topology.partitions_of(table.id):
@@ -278,6 +292,7 @@ class Comparer:
             except PartitionSplitError:
                 return await self._rows_here(table, range_, after, tombstones=tombstones)
             if reply.rows:
+                # If the range goes on in the next partition, the caller must ask again even when this one has no more.
                 last = reply.rows[-1].key if partition.high < end else reply.after
                 return regions_pb2.RowsReply(rows=reply.rows, after=last, read_ms=reply.read_ms)
         return regions_pb2.RowsReply()

@@ -1,11 +1,15 @@
-"""Garbage-collects item tombstones.
+"""Garbage-collects the tombstones that deleted items leave in global tables. The replicator calls `round` periodically.
 
-Each region reports the stamp up to which every other region has all its past and future writes. Up to the minimum of
-these stamps, every delete and every write that it supersedes has been applied everywhere, so no item can be
-resurrected. Tombstones stay a little longer, so that rows in a running comparison are not mistaken for new ones.
+A *stamp* is a write's hybrid logical timestamp. Each region reports its *settled* stamps: up to which stamp each other
+region has all its past and future writes. The minimum of these is the *horizon*. Up to it, every delete and every write
+that it supersedes has been applied everywhere, so no item can be resurrected. Tombstones stay a little longer, so that
+rows in a running comparison are not mistaken for new ones.
 
-This does not cover tombstones from removed regions, whose writes may have reached only some regions. Those are deleted
-once the table has compared equal with all other regions, or no other region is left.
+An idle partition would hold the horizon back. So requests carry a wall time, `settle_ms`, above which the partition
+must stamp all later writes.
+
+The horizon does not cover *orphans*, the tombstones from removed regions, whose writes may have reached only some
+regions. Those are deleted once the table has compared equal with all other regions, or no other region is left.
 """
 
 from __future__ import annotations
@@ -37,10 +41,10 @@ _log = logging.getLogger(__name__)
 
 
 class HorizonCaller(Protocol):
-    """The awaitable interface of the request executor."""
+    """The part of the request executor that `Horizon` uses."""
 
     async def call(self, call: Call) -> storage_pb2.Reply:
-        """The reply, never a refusal. Raises ApiError."""
+        """Send a request to a partition and return its reply, never a refusal. Raises ApiError."""
         ...
 
 
@@ -53,15 +57,14 @@ class HorizonCatalog(Protocol):
         ...
 
     def global_tables(self) -> list[Table]:
-        """All global tables."""
         ...
 
 
 class Horizon:
-    """Collects the tombstones of this region's tables.
+    """Computes the horizon of this region's tables, and deletes the tombstones behind it.
 
-    `delay`: seconds that a tombstone stays after every region has it. `equal(table)`: whether the table has compared
-    equal in all regions since a region last left it.
+    `retention_s` is how long a tombstone stays after every region has it. `has_compared_equal(table)` says whether the
+    table has compared equal with all regions since its membership last changed.
     """
 
     def __init__(
@@ -81,15 +84,16 @@ class Horizon:
         self._clock = clock
         self._retention_s = retention_s
         self._has_compared_equal = has_compared_equal
-        self._horizons: dict[int, deque[tuple[float, int]]] = {}  # (time, stamp) pairs by table
+        # By table id: the horizons that are still waiting out the retention, as (boot time, stamp), oldest first.
+        self._horizons: dict[int, deque[tuple[float, int]]] = {}
 
     @property
     def interval_s(self) -> float:
-        """Seconds between two rounds."""
+        """The interval at which `round` should be called."""
         return min(ROUND_INTERVAL_MAX_S, self._retention_s / ROUNDS_PER_RETENTION)
 
     async def serve(self, request: regions_pb2.HorizonRequest) -> regions_pb2.HorizonReply:
-        """Regions/Horizon."""
+        """Serve `Regions/Horizon`: report this region's settled stamp for each other region."""
         try:
             table = named_table(self._catalog.topology, self._region, request.table)
             settled, _ = await self._settled_here(table, request.settle_ms)
@@ -100,7 +104,8 @@ class Horizon:
         )
 
     async def round(self) -> None:
-        """Look at every table once."""
+        """Collect the tombstones of every eventually consistent global table. One that fails waits for the next round.
+        """
         for table in filter(is_global, self._catalog.global_tables()):
             try:
                 await self._collect(table)
@@ -108,6 +113,7 @@ class Horizon:
                 _log.debug("tombstones of table %s stay: %s", table.name, error)
 
     async def _collect(self, table: Table) -> None:
+        """Record the table's horizon, and delete tombstones up to one that was recorded at least `retention_s` ago."""
         now = self._clock.boottime()
         settle_ms = int((self._clock.wall() - self._retention_s / 2) * 1000)
         _, has_tombstones = await self._settled_here(table, 0)
@@ -123,21 +129,23 @@ class Horizon:
             await self._drop_tombstones(table, stamp, orphans=not readers_of(table) or self._has_compared_equal(table))
 
     async def delivered(self, table: Table) -> int:
-        """A recent stamp up to which replication has delivered every write everywhere. Raises ApiError, PeerError."""
+        """Return a recent stamp up to which every region has every write. Raises ApiError or PeerError."""
         settle_ms = int(self._clock.wall() * 1000)
         await self._settled_everywhere(table, settle_ms)  # this advances the clocks of idle partitions
         await asyncio.sleep(SETTLE_DELAY_S)
         return await self._settled_everywhere(table, settle_ms)
 
     async def _settled_everywhere(self, table: Table, settle_ms: int) -> int:
+        """Return the horizon: the minimum of all regions' settled stamps."""
         settled, _ = await self._settled_here(table, settle_ms)
         stamps = list(settled.values())
         for replica in readers_of(table):
             stamps += await self._settled_there(table, replica.region, settle_ms)
-        return min(stamps, default=0) if readers_of(table) else settle_ms << 16  # nobody is left who could send
+        # Without other regions, no write can arrive. A stamp is a time in milliseconds above a counter of 16 bits.
+        return min(stamps, default=0) if readers_of(table) else settle_ms << 16
 
     async def _settled_here(self, table: Table, settle_ms: int) -> tuple[dict[str, int], bool]:
-        """The stamp up to which each other region has this region's writes, and whether there are tombstones."""
+        """Return this region's settled stamp for each other region, and whether the table has tombstones here."""
         settled: dict[str, int] = {}
         has_tombstones = False
         # A table that has lost all its other regions still says whether it holds tombstones.
@@ -153,6 +161,7 @@ class Horizon:
         return settled, has_tombstones
 
     async def _settled_there(self, table: Table, region: str, settle_ms: int) -> list[int]:
+        """Fetch another region's settled stamps. If it reports none, return [0], which keeps all tombstones."""
         theirs, own = replica_of(table, region), replica_of(table, self._region)
         assert theirs is not None
         assert own is not None
@@ -172,6 +181,7 @@ class Horizon:
         return [each.stamp for each in reply.settled] or [0]
 
     async def _drop_tombstones(self, table: Table, stamp: int, *, orphans: bool) -> None:
+        """Delete the tombstones up to `stamp` in every partition; with `orphans`, also those of removed regions."""
         for partition in self._catalog.topology.partitions_of(table.id):
             for _ in range(SLICES_MAX):
                 drop = storage_pb2.DropTombstones(stamp=stamp, orphans=orphans)

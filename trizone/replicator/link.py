@@ -1,8 +1,9 @@
-"""Replicates the changes of one partition to one region.
+"""Replicates the changes of one partition to one region. The replicator runs one such *link* per pair.
 
-The partition's leader returns the changes after the region's cursor, in order. The link sends one request at a time,
-waits until it is durable there, and then confirms it to the leader. The cursor therefore never runs ahead. A replicator
-that takes over resumes at the cursor, and the region ignores the duplicates.
+The partition's leader keeps a *cursor* for the region, the log position up to which that has all changes, and returns
+the changes after it in order. The link sends one request at a time, waits until it is durable there, and confirms it to
+the leader with its next read. The cursor therefore never runs ahead. A replicator that takes over resumes at the
+cursor, and the region ignores the duplicates.
 """
 
 from __future__ import annotations
@@ -22,18 +23,21 @@ from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.status import LinkState
 
 LONG_POLL_MS: Final = 1_000
+"""How long the leader holds a read while there are no changes."""
 STANDBY_INTERVAL_S: Final = 1.0
-"""How often a replicator that stands by asks whether it is needed."""
+"""How often a link that stands by, or whose region is cut off, asks the leader again."""
 BACKOFF_STEP_S: Final = 0.2
 BACKOFF_MAX_S: Final = 2.0
 """Upper limit of the backoff after failures."""
 PARKED_INTERVAL_S: Final = 1.0
+"""How often a parked link resends its changes."""
 STALE_RETRY_INTERVAL_S: Final = 0.1
 BLOCKED_RETRY_INTERVAL_S: Final = 0.02
 """Delay before resending changes that a transaction blocked."""
 BACKLOG_POLL_INTERVAL_S: Final = 1.0
 """How often the leader is polled for the backlog."""
 AHEAD: Final = "RegionalChangeAhead"
+"""The error type with which a region rejects a change whose stamp is too far ahead of its clock."""
 
 _log = logging.getLogger(__name__)
 
@@ -43,15 +47,15 @@ class LinkError(Exception):
 
 
 class LinkCaller(Protocol):
-    """The awaitable interface of the request executor."""
+    """The part of the request executor that a link uses."""
 
     async def call(self, call: Call) -> storage_pb2.Reply:
-        """The reply, never a refusal. Raises ApiError."""
+        """Send a request to a partition and return its reply, never a refusal. Raises ApiError."""
         ...
 
 
 class LinkKey(NamedTuple):
-    """Which link it is. `number` and `since` are those of the region's replica."""
+    """Identifies a link. `number` and `since` are from the region's entry, so a region that rejoins gets new links."""
 
     table: int
     partition: int
@@ -71,7 +75,7 @@ class RegionLinkHost(Protocol):
 
     @property
     def requests(self) -> LinkCaller:
-        """Carries requests to the region's own storage nodes."""
+        """The executor of requests to this region's storage nodes."""
         ...
 
     @property
@@ -92,13 +96,13 @@ class Link:
         self.state = LinkState()
         self._host = host
         self._sleep = sleep
-        self._delivered_position = 0
+        self._delivered_position = 0  # the region durably has all changes up to here; 0 before the first read
         self._failures = 0
         self._has_seen_seal = False
         self._backlog_polled_at = 0.0
 
     async def run(self) -> None:
-        """Carry changes until cancelled."""
+        """Replicate until cancelled, backing off after failures."""
         while True:
             try:
                 await self._sleep(await self._step())
@@ -120,7 +124,7 @@ class Link:
         table, partition = self._table_and_partition()
         if partition.state is PartitionState.SEALED and not self._has_seen_seal:
             self._has_seen_seal = True
-            self._host.update_links()
+            self._host.update_links()  # the partition has split, and its children need links
         read = storage_pb2.ReadChanges(
             number=self.key.number,
             after=self._delivered_position,
@@ -134,7 +138,7 @@ class Link:
             raise LinkError(reply.failure.message or "The leader does not tell its changes")
         changes = reply.changes
         self.state.cut_off, self.state.standby = changes.cut_off, changes.busy
-        if changes.cut_off or changes.busy:
+        if changes.cut_off or changes.busy:  # busy: another replicator reads for this region
             self.state.filled = self.state.filled or changes.filled
             self.state.waiting = self.state.waiting_since_ms = 0
             return STANDBY_INTERVAL_S
@@ -146,7 +150,7 @@ class Link:
         return 0.0
 
     def _table_and_partition(self) -> tuple[Table, Partition]:
-        """The table and the partition as they are now."""
+        """Return both from the newest topology. Raises LinkError if either is gone."""
         topology = self._host.topology
         table, partition = topology.live_table(self.key.table), topology.partition(self.key.partition)
         if table is None or partition is None:
@@ -154,6 +158,7 @@ class Link:
         return table, partition
 
     async def _poll_backlog(self, table: Table, partition: Partition) -> None:
+        """Ask the leader how many changes the region lacks, for the status, unless that was done recently."""
         now = self._host.clock.boottime()
         if now - self._backlog_polled_at < BACKLOG_POLL_INTERVAL_S:
             return
@@ -189,6 +194,7 @@ class Link:
             self.state.parked = False
             self.state.won += reply.won
             self.state.conflicts += reply.lost
+            # The region may have taken only the first rows, as when a transaction locks an item.
             remaining = [row for row in rows if row.position > reply.taken]
             self.state.sent += len(rows) - len(remaining)
             rows = remaining
@@ -196,7 +202,8 @@ class Link:
                 await self._sleep(BLOCKED_RETRY_INTERVAL_S)
 
     async def _park_or_raise(self, reply: regions_pb2.ApplyReply) -> None:
-        """Wait where the region's clock has to catch up. Raises LinkError for all else."""
+        """Handle a rejected batch: *park*, that is, wait for the region's clock to catch up, or else raise LinkError.
+        """
         if reply.error_type != AHEAD:
             raise LinkError(reply.error)
         if not self.state.parked:
@@ -209,7 +216,10 @@ class Link:
 def wanted_links(
     tables: list[Table], topology: Topology, readers: Callable[[Table], tuple[RegionReplica, ...]]
 ) -> set[LinkKey]:
-    """The links that there should be. A sealed partition keeps its links until it is dropped."""
+    """Return the keys of the links that should run, given the regions that `readers(table)` sends changes to.
+
+    A partition that is sealed by a split still holds changes, so it keeps its links until it is dropped.
+    """
     return {
         LinkKey(table.id, partition.id, replica.region, replica.number, replica.since)
         for table in tables

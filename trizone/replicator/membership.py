@@ -1,8 +1,20 @@
-"""Gossips which regions replicate each global table, and reconciles this region with the result.
+"""Keeps this region's global tables in step with the other regions: which have a replica, and the shared settings.
 
-Regions periodically exchange their tables and adopt newer entries (`dynamo.regions`). The region that adds a replica
-asks the new region to join. A removed region deletes its own table. Each long operation is a separate idempotent step
-that any number of replicators may run.
+Each table's definition has one *entry* (`RegionReplica`) per region, with a state and the time `since` at which the
+region was added or removed. Routers only change the local definition. Replicators gossip definitions between regions,
+and the entry with the later `since` wins (`dynamo.regions`). This module runs the gossip, and then moves the entries of
+other regions through their states:
+
+- CREATING: the region that added the replica asks the new region to join, that is, to create the table. If that is
+  refused, the entry becomes CREATION_FAILED.
+- FILLING: the table exists there, and links (`link.py`) backfill it with this region's items.
+- ACTIVE: the backfill is complete.
+- CUT_OFF: the region fell too far behind or has lost its table, and is no longer a replica.
+- DELETING, then REMOVED: the region was removed. It deletes its own table once it learns that.
+
+The replicator calls `round` every `exchange_interval`, and serves other regions with `exchange` and `join`. Each long
+operation is a separate idempotent step that any number of replicators may run. Throughout, `local` is a table's
+definition in this region, and `remote` its definition in another.
 """
 
 from __future__ import annotations
@@ -40,22 +52,24 @@ from trizone.replicator.strong.bootstrap import JournalBootstrap
 from trizone.replicator.tombstones import Tombstones
 
 LOST_TIMEOUT_S: Final = 60.0
-"""A reachable region that lacks its replica for this long has lost it. Its entry does not order a deletion, so if the
-table reappears, the region keeps it as a local table.
+"""A reachable region that lacks its replica for this long has lost it, and is cut off. That entry does not order a
+deletion, so if the table reappears, the region keeps it as a local table.
 """
 EXCHANGE_TIMEOUT_S: Final = 3.0
 """Timeout of one exchange. Regions are contacted in turn, so a slow one delays the rest."""
 REMOVAL_TIMEOUT_S: Final = 30.0
-"""How long an unreachable removed region is shown as being deleted."""
+"""How long a removed region stays DELETING at most, if it is not seen to delete its table."""
 
 _log = logging.getLogger(__name__)
 
 
 class RegionMembership:
-    """Reconciles this region's global tables.
+    """Exchanges table definitions with the other regions, and updates this region's catalog to match.
 
-    `items(table)`: the local item count. `filled(table, replica)`: whether the region's backfill is complete.
-    `cut_off(table, replica)`: whether the region fell too far behind. `founding` starts and forgets journals.
+    - `count_items(table)` returns the number of items in this region.
+    - `is_filled(table, entry)` says whether the backfill of the entry's region is complete.
+    - `is_cut_off(table, entry)` says whether that region fell so far behind that changes are no longer kept for it.
+    - `bootstrap` creates and cleans up the journals of tables with strong consistency.
     """
 
     def __init__(
@@ -75,20 +89,21 @@ class RegionMembership:
         self._catalog = catalog
         self._peers = peers
         self._clock = clock
-        self._time = RunningTime(clock, REMOVAL_TIMEOUT_S / 2)
+        self._time = RunningTime(clock, REMOVAL_TIMEOUT_S / 2)  # does not count this process's own stalls
         self._count_items = count_items
         self._is_filled = is_filled
         self._is_cut_off = is_cut_off
+        # The timers of `_has_waited`: when each started, by table name, region and the entry's `since`.
         self._waiting_since: dict[tuple[str, str, int], float] = {}
-        self._logged_errors: dict[str, str] = {}
+        self._logged_errors: dict[str, str] = {}  # by table name, so that a failing deletion is logged once
         self.tombstones = Tombstones(region, catalog, peers, clock)
         self._cache = ExchangeCache()
-        self._advertised_cache: tuple[tuple[int, int], AdvertisedTables] | None = None
+        self._advertised_cache: tuple[tuple[int, int], AdvertisedTables] | None = None  # with its catalog version
 
     # --- requests from other regions ---
 
     async def exchange(self, request: regions_pb2.ExchangeRequest) -> regions_pb2.ExchangeReply:
-        """Regions/Exchange."""
+        """Serve `Regions/Exchange`: merge the caller's tables, and reply with this region's and its feature level."""
         reply = await self._answer_exchange(request)
         if reply.known:
             reply.required_level = self._catalog.topology.required_level
@@ -110,7 +125,11 @@ class RegionMembership:
         return self._cache.build_reply(request, self._advertised(), error=error)
 
     async def join(self, request: regions_pb2.JoinRequest) -> regions_pb2.JoinReply:
-        """Regions/Join."""
+        """Serve `Regions/Join`: create this region's replica of a table, unless it exists.
+
+        For a strong table, also create this region's copy of the journal; a witness gets only that. In the reply,
+        `refused` is final, while an `error` without it means that the caller should try again.
+        """
         remote = decode_table(request.definition)
         if remote.journal is None or request.to_region != self._region:
             return await self._create_replica(request, remote)
@@ -119,6 +138,7 @@ class RegionMembership:
         return await self._bootstrap.join(remote)
 
     async def _create_replica(self, request: regions_pb2.JoinRequest, remote: Table) -> regions_pb2.JoinReply:
+        """Create an empty table from the caller's definition, or adopt an existing table that qualifies."""
         entry = replica_of(remote, self._region)
         if request.to_region != self._region or entry is None or entry.state not in PRESENT:
             return regions_pb2.JoinReply(refused=True, error=f"Region {self._region} is not asked to join")
@@ -144,7 +164,7 @@ class RegionMembership:
         return regions_pb2.JoinReply()
 
     async def _adopt(self, local: Table, table: Table) -> regions_pb2.JoinReply:
-        """Turn an empty local table into a replica, as global tables version 2017.11.29 does."""
+        """Turn the empty table `local` into a replica with the entries of `table`, as version 2017.11.29 does."""
         if await self._count_items(local):
             return regions_pb2.JoinReply(refused=True, error=f"The table {local.name} in {self._region} is not empty")
 
@@ -172,7 +192,10 @@ class RegionMembership:
     # --- periodic work ---
 
     async def round(self) -> None:
-        """Exchange tables with all regions, then take the next step for each table."""
+        """Exchange tables with each region and advance its entries; then delete the tables that this region has left.
+
+        A round also advances the journals of strong tables, and delivers the tombstones of deleted tables.
+        """
         await self._catalog.refresh()
         if not self._catalog.known:
             return
@@ -195,9 +218,9 @@ class RegionMembership:
         await self.tombstones.drop_delivered()
 
     async def _exchange_with(self, region: str) -> Mapping[str, Table] | None:
-        """Another region's tables, or None if they are unavailable."""
-        remote = self._advertised()
-        request = self._cache.build_request(self._region, region, remote)
+        """Swap definitions with `region` and merge its own. Return its tables by name, or None if unavailable."""
+        advertised = self._advertised()
+        request = self._cache.build_request(self._region, region, advertised)
         try:
             reply = await self._peers.call(region, "Exchange", request, regions_pb2.ExchangeReply, EXCHANGE_TIMEOUT_S)
         except PeerError:
@@ -206,7 +229,7 @@ class RegionMembership:
             _log.info("region %s: %s", region, reply.error)
         if reply.known:
             self._catalog.region_levels[region] = reply.required_level
-        remote_tables = self._cache.receive_reply(region, remote, reply)
+        remote_tables = self._cache.receive_reply(region, advertised, reply)
         if remote_tables is None:
             return None
         try:
@@ -216,14 +239,14 @@ class RegionMembership:
         return remote_tables
 
     def _advertised(self) -> AdvertisedTables:
-        """This region's table definitions in wire form."""
+        """Return this region's encoded table definitions, encoding them again only if the catalog has changed."""
         catalog_version = self._catalog.topology.at
         if self._advertised_cache is None or self._advertised_cache[0] != catalog_version:
             self._advertised_cache = (catalog_version, AdvertisedTables(self._catalog.advertised()))
         return self._advertised_cache[1]
 
     async def _merge_tables(self, region: str, remote_tables: Mapping[str, Table]) -> None:
-        """Adopt newer state for the tables that both regions have."""
+        """Write what is newer in `region`'s definitions to the catalog, for the tables that both regions have."""
         for name, remote in remote_tables.items():
             local = self._catalog.topology.table_named(name)
             if local is None or not local.region or local.status != "ACTIVE" or remote.region != region:
@@ -232,6 +255,7 @@ class RegionMembership:
                 await change_table(self._catalog, name, partial(self._merged, remote))
 
     def _merged(self, remote: Table, local: Table) -> Table:
+        """Return `local` with the newer entries and settings of `remote`, and with its requests and answers handled."""
         if not is_same_table(local, remote):  # after a conflict, the name may belong to a new table
             return local
         local = with_newer_settings(with_entries(local, remote.replicas), remote)
@@ -240,14 +264,20 @@ class RegionMembership:
         return with_answer(with_request_served(local, remote, self._clock.wall()), remote)
 
     async def _advance_entry(self, table: Table, region: str, remote_tables: Mapping[str, Table] | None) -> None:
-        """The next step with one region of one table."""
+        """Take the next step, if any, for `region`'s entry in `table`.
+
+        `remote_tables` is None if this round's exchange with the region failed. A strong table's current replicas are
+        left to `JournalBootstrap`.
+        """
         entry = replica_of(table, region)
         if entry is None or table.status != "ACTIVE" or (table.journal is not None and entry.state in PRESENT):
             return
+        # The table as the other region has it; None if unknown or missing there.
         remote = None if remote_tables is None else remote_tables.get(table.name)
         if remote is not None and not is_same_table(table, remote):
-            remote = None
+            remote = None  # an unrelated table with the same name
         remote_entry = None if remote is None else replica_of(remote, region)
+        # The region has the very replica that the entry means, not one from an earlier membership.
         has_joined = remote_entry is not None and remote_entry.since == entry.since
         match entry.state:
             case "CREATING" if has_joined:
@@ -266,6 +296,7 @@ class RegionMembership:
                     await self._set_state(table, entry, "REMOVED")
 
     async def _request_join(self, table: Table, entry: RegionReplica) -> None:
+        """Ask the entry's region to create its replica, and record CREATION_FAILED if it cannot. Raises PeerError."""
         if entry not in readers_of(table) or self.tombstones.is_pending(table.name, entry.region):
             return  # this table is being deleted, or the region still holds a replica of its predecessor
         if table.vector_indexes and self._catalog.region_levels[entry.region] < Feature.VECTOR_INDEXES:
@@ -283,6 +314,7 @@ class RegionMembership:
             _log.info("table %s has no replica in %s yet: %s", table.name, entry.region, reply.error)
 
     async def _cut_off_if_lost(self, table: Table, entry: RegionReplica, *, is_missing: bool) -> None:
+        """Cut a region off once its exchanges have lacked the table for `LOST_TIMEOUT_S`."""
         key = (table.name, entry.region, entry.since)
         if not is_missing:
             self._waiting_since.pop(key, None)
@@ -291,7 +323,7 @@ class RegionMembership:
             await self._supersede_entry(table, entry, "CUT_OFF")
 
     async def _delete_if_removed(self, table: Table) -> None:
-        """Delete the table here if this region was removed from it."""
+        """Delete the table here if this region was removed from it, or if its journal could not be created."""
         own = replica_of(table, self._region)
         failed_bootstrap = ("CREATION_FAILED",) if table.journal is not None and not table.journal.voters else ()
         if own is None or own.state not in ("DELETING", "REMOVED", *failed_bootstrap) or table.status != "ACTIVE":
@@ -310,11 +342,12 @@ class RegionMembership:
         _log.info("table %s is deleted: this region is no replica of it any more", table.name)
 
     def _has_waited(self, table: Table, entry: RegionReplica, timeout_s: float) -> bool:
-        """Whether this process has seen the entry unchanged for the given time."""
+        """Return whether `timeout_s` has passed on the entry's timer, which the first call for the entry starts."""
         now = self._time.now()
         return now - self._waiting_since.setdefault((table.name, entry.region, entry.since), now) >= timeout_s
 
     async def _set_state(self, table: Table, entry: RegionReplica, state: str) -> None:
+        """Change an entry's state in the local catalog, keeping its `since`, unless a newer entry has replaced it."""
         await change_table(
             self._catalog,
             table.name,
@@ -322,7 +355,10 @@ class RegionMembership:
         )
 
     async def _supersede_entry(self, table: Table, entry: RegionReplica, state: str) -> None:
-        """Replace a region's entry. Gossip spreads it to all regions."""
+        """Replace an entry by one with `state` and a later `since`, so that gossip spreads it to all regions.
+
+        Does nothing if another entry has superseded it in the meantime.
+        """
         now_ms = int(self._clock.wall() * 1000)
 
         def change(newest: Table) -> Table:
@@ -336,7 +372,11 @@ class RegionMembership:
 
 
 def can_be_adopted(local: Table, remote: Table) -> bool:
-    """Whether a local table can become a replica: only in version 2017.11.29, and if the definitions match."""
+    """Return whether an existing local table may become a replica of `remote`, provided that it is empty.
+
+    Only version 2017.11.29 of global tables allows this. The table must be plain or cut off, have the same keys, and
+    have a stream of new and old images.
+    """
     own = replica_of(local, local.region) if local.region else None
     return (
         remote.global_version == "2017.11.29"
@@ -349,6 +389,11 @@ def can_be_adopted(local: Table, remote: Table) -> bool:
 
 
 def _reply_for_existing_table(local: Table, entry: RegionReplica) -> regions_pb2.JoinReply:
+    """Answer a Join for a name that is taken here.
+
+    It succeeds if the table is this very replica, must be retried while a former replica is being deleted, and is
+    refused otherwise.
+    """
     own = replica_of(local, entry.region) if local.region else None
     if own is not None and own.since == entry.since:
         return regions_pb2.JoinReply()

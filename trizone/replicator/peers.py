@@ -1,4 +1,4 @@
-"""The other regions' replicators, and calls to them."""
+"""Calls the replicators of other regions, failing over between each region's addresses."""
 
 from __future__ import annotations
 
@@ -18,33 +18,39 @@ M = TypeVar("M", bound=Message)
 
 
 class PeerError(Exception):
-    """A region could not be reached, or did not do what it was asked for; the text is one plain sentence."""
+    """Another region could not be reached, or reported a failure. The message is one plain sentence."""
 
 
 class PeerRegions:
-    """The replicator addresses of each region; any of them can serve a call. `peers` has the setting's format."""
+    """The client for other regions' replicators, any of which can serve a call for its region.
+
+    `peers` has one `REGION=ADDRESS` per replicator, as in the setting of that name.
+    """
 
     def __init__(self, transport: Transport, peers: Iterable[str]) -> None:
         self._transport = transport
         self._addresses: dict[str, list[str]] = {}
-        self.errors: dict[str, str] = {}
+        self.errors: dict[str, str] = {}  # by region: why its last call failed; absent after a success
         for peer in peers:
             region, _, address = peer.partition("=")
             self._addresses.setdefault(region, []).append(address)
 
     @property
     def regions(self) -> list[str]:
-        """All other regions, in order."""
+        """The names of all other regions, sorted."""
         return sorted(self._addresses)
 
     def addresses(self, region: str) -> list[str]:
-        """The region's replicators."""
+        """Return the addresses of the region's replicators."""
         return list(self._addresses.get(region, []))
 
     async def call(
         self, region: str, method: str, request: Message, reply_type: type[M], timeout_s: float = CALL_TIMEOUT_S
     ) -> M:
-        """Call one of the region's replicators, starting with the last one that answered. Raises PeerError."""
+        """Call `Regions/<method>` on the region's replicators in turn, starting with the last one that answered.
+
+        `timeout_s` applies to each of them. Raises PeerError if none answers.
+        """
         addresses = self._addresses.get(region, [])
         message, reason = request.SerializeToString(), "it is not among the settings"
         for address in list(addresses):

@@ -1,7 +1,10 @@
-"""Assembles a replicator from its parts, with an injected clock, randomness and network.
+"""Assembles a replicator from its parts, runs their periodic tasks, and serves their endpoints.
+
+The clock, randomness and network are injected, by `__main__.py`, the launcher or a simulation.
 
 Replicators are stateless: partition leaders keep the cursors, and auto-admin keeps the membership. Any number may run
-or crash. For each link, the leader lets one replicator read while the others stand by. One owns the region's journals.
+or crash. Each has a *link* per partition and destination region; the partition's leader lets one replicator read while
+the others stand by. One replicator owns the region's journals, the logs of its strong tables.
 """
 
 from __future__ import annotations
@@ -49,18 +52,18 @@ class _LastComparison(NamedTuple):
     """The outcome of the last comparison of one table with one region."""
 
     at: float  # boot time; before the first comparison, when its interval began
-    membership_at: int  # the table's `_membership_changed_at` then; 0 if the comparison failed
+    membership_at: int  # the table's `_membership_changed_at` then; 0 unless a comparison ran to its end
     is_equal: bool
 
 
 class Replicator:
-    """Carries changes of one region's global tables to the others, and takes theirs."""
+    """Sends the changes of this region's global tables to the other regions, and applies theirs."""
 
     def __init__(self, settings: ReplicatorSettings, transport: Transport, clock: Clock, random: RandomSource) -> None:
         self.settings = settings
         self.clock = clock
         self.region = settings.region
-        self.reader = random.below((1 << 63) - 1) + 1
+        self.reader = random.below((1 << 63) - 1) + 1  # identifies this process to partition leaders
         self.peers = PeerRegions(transport, settings.peers)
         self.catalog = RegionCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds)
         self.catalog.region_levels = dict.fromkeys(self.peers.regions, 0)
@@ -69,7 +72,7 @@ class Replicator:
         self._links: dict[LinkKey, tuple[Link, asyncio.Task[None]]] = {}
         self._tasks = Tasks()
         self._server: Server | None = None
-        self._comparisons: dict[tuple[int, str], _LastComparison] = {}
+        self._comparisons: dict[tuple[int, str], _LastComparison] = {}  # by table id and region
         self._applier = RegionApplier(self.region, self.catalog, self.requests)
         self._comparer = Comparer(
             self.region, lambda: self.topology, self.requests, self.peers, asyncio.sleep, self._delivered
@@ -98,12 +101,12 @@ class Replicator:
 
     @property
     def topology(self) -> Topology:
-        """The newest view of the region's own catalog, with the splits that it does not show yet."""
+        """The newest view of this region's catalog, plus the splits that the executor knows and the catalog lacks."""
         return self.requests.topology
 
     @property
     def address(self) -> str:
-        """Where it listens; empty before `start`."""
+        """The address at which it listens; empty before `start`."""
         return "" if self._server is None else self._server.address
 
     @property
@@ -114,7 +117,7 @@ class Replicator:
     # --- lifecycle ---
 
     async def start(self) -> None:
-        """Listen and begin. Raises OSError when the port is taken."""
+        """Start listening and start the periodic tasks. Raises OSError if the port is taken."""
         self._server = await self._transport.serve(self.settings.listen, self._handlers())
         self._tasks.repeating("region_membership", self._membership_round, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_journals", self.journals.wake, lambda: self.settings.exchange_interval)
@@ -122,7 +125,7 @@ class Replicator:
         self._tasks.repeating("region_scrub", self._scrub, self._scrub_check_interval)
 
     async def stop(self) -> None:
-        """End all links and stop listening."""
+        """Stop all tasks, links and journals, stop listening, and close the clients."""
         await self._tasks.stop()
         await self.journals.stop()
         self._links.clear()
@@ -155,7 +158,7 @@ class Replicator:
         ]
 
     async def _count_items(self, table: Table) -> int:
-        """How many items a table has here. Raises ApiError."""
+        """Return the number of items that the table has in this region. Raises ApiError."""
 
         async def count(partition: Partition) -> int:
             return (await self.requests.call(Call.to(partition, table, storage_pb2.Statistics()))).statistics.items
@@ -163,7 +166,10 @@ class Replicator:
         return sum(await fan_out(self.requests, table.id, count))
 
     def _is_filled(self, table: Table, replica: RegionReplica) -> bool:
-        """A child is filled only after its parent's part has arrived, so sealed partitions do not count."""
+        """Return whether every current partition has backfilled the replica.
+
+        A child of a split is filled only after its parent's part has arrived, so sealed partitions need no check.
+        """
         filled = {link.key.partition for link in self._links_of(table, replica) if link.state.filled}
         return all(partition.id in filled for partition in self.topology.partitions_of(table.id))
 
@@ -171,7 +177,7 @@ class Replicator:
         return any(link.state.cut_off for link in self._links_of(table, replica))
 
     def _has_compared_equal(self, table: Table) -> bool:
-        """Whether every region was compared, and found equal, since the last change of membership."""
+        """Return whether every region was compared, and found equal, since the last change of membership."""
         changed_at = _membership_changed_at(table)
         found = [self._comparisons.get((table.id, replica.region)) for replica in readers_of(table)]
         return all(each is not None and each.membership_at == changed_at and each.is_equal for each in found)
@@ -182,13 +188,18 @@ class Replicator:
         return min(SCRUB_CHECK_INTERVAL_S, self.settings.scrub_interval)
 
     async def _scrub(self) -> None:
-        """Compare what is due: each pair of regions once an interval, and after each change of membership."""
+        """Compare each active table with the regions for which a comparison is due, and repair the differences."""
         for table in self.catalog.global_tables():
             for replica in readers_of(table):
                 if replica.state == "ACTIVE" and table.status == "ACTIVE" and self._is_due(table, replica):
                     await self._compare(table, replica.region)
 
     def _is_due(self, table: Table, replica: RegionReplica) -> bool:
+        """Return whether to compare the table with this replica now; the first call may start the interval.
+
+        Each pair of regions compares once per `scrub_interval`. Once a region has left, they also compare after each
+        change of membership, because its last writes may have reached only some of them.
+        """
         at, membership_at, _ = self._comparisons.get((table.id, replica.region), (0.0, 0, False))
         has_lost_region = any(each.state not in PRESENT for each in table.replicas)
         if membership_at != _membership_changed_at(table) and has_lost_region:
@@ -200,9 +211,11 @@ class Replicator:
         return self.region < replica.region and self.clock.boottime() - at >= self.settings.scrub_interval
 
     async def _delivered(self, table: Table) -> int:
+        """Forward to `self.horizon`, which does not exist yet when the comparer is built."""
         return await self.horizon.delivered(table)
 
     async def _compare(self, table: Table, region: str) -> regions_pb2.Comparison:
+        """Compare and repair the table with one region, and record the outcome."""
         changed_at = _membership_changed_at(table)
         result = await self._comparer.compare(table, region)
         is_equal = not result.error and not result.differing
@@ -234,6 +247,7 @@ class Replicator:
         )
 
     async def _status(self, request: regions_pb2.StatusRequest) -> regions_pb2.StatusReply:
+        """Serve `trizone regions status`. A request for another cluster gets an empty reply."""
         if request.cluster_id != self.settings.cluster_id:
             return regions_pb2.StatusReply()
         return regions_pb2.StatusReply(
@@ -252,6 +266,7 @@ class Replicator:
         )
 
     async def _compare_now(self, request: regions_pb2.CompareRequest) -> regions_pb2.CompareReply:
+        """Serve `trizone regions compare`: compare a table with each of its other regions now."""
         if request.cluster_id != self.settings.cluster_id:
             return regions_pb2.CompareReply(error="This replicator is of another cluster")
         await self.catalog.refresh()
@@ -267,15 +282,15 @@ class Replicator:
     # --- for metrics ---
 
     def now(self) -> float:
-        """Seconds since the epoch."""
+        """Return the wall time, in seconds since the Unix epoch."""
         return self.clock.wall()
 
     def unreachable(self) -> list[str]:
-        """Regions that did not answer last."""
+        """Return the regions whose last call failed."""
         return sorted(self.peers.errors)
 
     def table_links(self) -> list[TableLink]:
-        """All links by table and region, those included that have no partition yet. Strong tables have none."""
+        """Return the links by table and region, also for replicas without a link yet. Strong tables have none."""
         found = []
         for table in self.catalog.global_tables():
             for replica in table.replicas:
@@ -286,13 +301,14 @@ class Replicator:
 
 
 def _membership_changed_at(table: Table) -> int:
-    """When the membership changed last."""
+    """Return when a region was last added or removed, in milliseconds since the Unix epoch."""
     return max((replica.since for replica in table.replicas), default=0)
 
 
 async def _serve(
     request_type: type[Request], handle: Callable[[Request], Coroutine[Any, Any, Message]], message: bytes
 ) -> bytes:
+    """Decode a request, pass it to `handle`, and encode the reply."""
     request = request_type()
     request.ParseFromString(message)
     return (await handle(request)).SerializeToString()

@@ -1,7 +1,11 @@
-"""Takes over settings from another region's definition of a global table.
+"""Merges the settings in another region's definition of a global table into this region's.
+
+`RegionMembership` calls these functions after each exchange, with this region's definition as `local` and the other's
+as `remote`, and stores the result.
 
 All regions share time to live, global indexes and billing, and the last writer wins. The settings of a single replica
-change only on request: see `router.replica_calls`.
+change only on request (see `router.replica_calls`). Requests and answers travel inside the definitions: a region puts a
+request into its `replica_requests`, and the other records the request's stamp in its `answered_stamps`.
 """
 
 from __future__ import annotations
@@ -13,10 +17,15 @@ from trizone.dynamo.table import Index, ReplicaAnswer, Table, Throughput
 
 
 def with_request_served(local: Table, remote: Table, now: float) -> Table:
-    """The table after the other region's request, which takes effect once, soon, and over no change made here."""
+    """Return `local` with the other region's request to it, if there is a new one, marked as answered.
+
+    The requested settings are applied only if the requester still waits for them, and if the local settings are still
+    those that it read. So a request takes effect at most once, and never undoes a later change made here.
+    """
     request = remote.replica_requests.get(local.region)
     if request is None or request.stamp <= local.answered_stamps.get(remote.region, 0):
         return local
+    # A deadline further ahead than a request's timeout plus the allowed skew comes from a wrong clock.
     is_awaited = now < request.deadline <= now + REQUEST_S + AHEAD_MS_MAX / 1000
     if request.wanted and request.expected == settings_of(local) and is_awaited:
         local = with_settings(local, request.wanted)
@@ -24,7 +33,7 @@ def with_request_served(local: Table, remote: Table, now: float) -> Table:
 
 
 def with_answer(local: Table, remote: Table) -> Table:
-    """The table with the other region's answer in place of the request, once there is one."""
+    """Return `local` with its request to the other region replaced by that region's settings, once it has answered."""
     request, stamp = local.replica_requests.get(remote.region), remote.answered_stamps.get(local.region, 0)
     if request is None or stamp < request.stamp:
         return local
@@ -36,7 +45,7 @@ def with_answer(local: Table, remote: Table) -> Table:
 
 
 def with_newer_settings(local: Table, remote: Table) -> Table:
-    """The table with the other region's settings, if those are newer."""
+    """Return `local` with the shared settings of `remote`, if those were changed later."""
     if remote.settings_changed <= local.settings_changed:
         return local
     return msgspec.structs.replace(
@@ -61,9 +70,9 @@ def with_newer_settings(local: Table, remote: Table) -> Table:
 
 
 def _merged_sse_key(local: Table, remote: Table) -> str:
-    """A region with a key of its own neither takes the key of another nor passes its own on.
+    """Choose the encryption key. A region with a key of its own neither takes another's nor passes its own on.
 
-    A key service has no keys of other regions, so such a key does not replace one that it may have.
+    A key service has no keys of other regions, so such a key does not replace a key of this region that is in use.
     """
     own = remote.replica_keys.get(local.region)
     if own is not None and own != local.replica_keys.get(local.region):
@@ -75,7 +84,7 @@ def _merged_sse_key(local: Table, remote: Table) -> str:
 
 
 def _table_throughput(local: Table, remote: Table) -> Throughput:
-    """A region with an override neither takes the read units of another nor passes its own on."""
+    """Merge the table's throughput. A region with a read override neither takes read units nor passes its own on."""
     units = _merged_throughput(local, remote, "", local.throughput, remote.throughput)
     override = remote.read_overrides.get(local.region)
     if override and override != local.read_overrides.get(local.region):
@@ -86,7 +95,10 @@ def _table_throughput(local: Table, remote: Table) -> Throughput:
 
 
 def _merged_throughput(local: Table, remote: Table, index: str, own: Throughput, other: Throughput) -> Throughput:
-    """Units that auto scaling manages in either region stay local."""
+    """Return `other`, but keep the units of `own` that auto scaling manages in either region.
+
+    `index` is the name of an index, or "" for the table. If the billing modes differ, nothing is kept.
+    """
     dimensions = [target.dimension for target in (*local.scaling, *remote.scaling) if target.dimension.index == index]
     scaled = {each.direction for each in dimensions if each.region in ("", local.region, remote.region)}
     if not scaled or local.billing != remote.billing:
@@ -96,7 +108,7 @@ def _merged_throughput(local: Table, remote: Table, index: str, own: Throughput,
 
 
 def _merged_indexes(local: Table, remote: Table) -> tuple[Index, ...]:
-    """The other region's indexes. Those that exist here keep their tables and backfill state."""
+    """Return the other region's indexes. Those that exist here alike keep their tables and backfill state."""
     known = {index.name: index for index in local.derived_indexes}
     indexes = []
     for index in remote.derived_indexes:

@@ -1,4 +1,7 @@
-"""The status of a replicator's links and journals, and their metrics."""
+"""Reports the state of a replicator's links and journals, for `trizone regions status` and as Prometheus metrics.
+
+A link sends one partition's changes to one region. A journal is the log of a table with strong consistency.
+"""
 
 from __future__ import annotations
 
@@ -16,31 +19,28 @@ LABELS: Final = ("table", "receiving_region")
 
 @dataclass(slots=True)
 class LinkState:
-    """The state of one partition's link to one region. Times are seconds since the epoch; 0 means never.
+    """The state of one partition's link to one region, which the link updates. Times are Unix times; 0 means never."""
 
-    `waiting_since_ms` and `waiting` come from the leader's last report. `standby`: another replicator runs the link.
-    """
-
-    sent: int = 0
-    won: int = 0
-    conflicts: int = 0
-    waiting: int = 0
-    waiting_since_ms: int = 0
-    parked: bool = False
-    cut_off: bool = False
-    filled: bool = False
-    standby: bool = False
+    sent: int = 0  # changes that the region has accepted durably
+    won: int = 0  # changes that it has written
+    conflicts: int = 0  # changes that lost to a later write there
+    waiting: int = 0  # changes that it may not have, by the leader's last report
+    waiting_since_ms: int = 0  # when the oldest of those was made
+    parked: bool = False  # the changes are too far ahead of the region's clock
+    cut_off: bool = False  # the region fell too far behind, so no changes are kept for it
+    filled: bool = False  # the backfill of items that predate the replica is complete
+    standby: bool = False  # another replicator runs the link
     last_error: str = ""
     last_error_at: float = 0.0
 
     def failed(self, error: str, now: float) -> None:
-        """Record an error."""
+        """Record an error as the latest."""
         self.last_error, self.last_error_at = error, now
 
 
 @dataclass(slots=True)
 class TableLink:
-    """The links of all of a table's partitions to one region."""
+    """The links of all of a table's partitions to one region. `state` is that of the region's replica."""
 
     table: str
     region: str
@@ -49,16 +49,16 @@ class TableLink:
 
     @property
     def pending(self) -> int:
-        """Changes that the region may not have."""
+        """The number of changes that the region may not have."""
         return sum(each.waiting for each in self.partitions)
 
     def lag(self, now: float) -> float:
-        """Age of the oldest of them, in seconds."""
+        """Return the age in seconds of the oldest pending change, or 0 if there is none."""
         since = min((each.waiting_since_ms for each in self.partitions if each.waiting_since_ms), default=0)
         return max(0.0, now - since / 1000) if since else 0.0
 
     def to_wire(self, now: float) -> regions_pb2.LinkStatus:
-        """As `trizone regions status` gets it."""
+        """Sum up the partitions for `trizone regions status`, with the latest error of any."""
         latest = max(self.partitions, key=lambda each: each.last_error_at, default=LinkState())
         return regions_pb2.LinkStatus(
             table=self.table,
@@ -75,18 +75,18 @@ class TableLink:
 
 
 class MetricsSource(Protocol):
-    """The source of the metrics."""
+    """What `ReplicatorMetrics` reads from the replicator."""
 
     def table_links(self) -> list[TableLink]:
-        """All links by table and region."""
+        """Return all links, by table and region."""
         ...
 
     def now(self) -> float:
-        """Seconds since the epoch."""
+        """Return the wall time, in seconds since the Unix epoch."""
         ...
 
     def unreachable(self) -> list[str]:
-        """Regions that did not answer last."""
+        """Return the regions whose last call failed."""
         ...
 
 
@@ -97,7 +97,6 @@ class ReplicatorMetrics(Collector):
         self._replicator = replicator
 
     def collect(self) -> Iterator[CounterMetricFamily | GaugeMetricFamily]:
-        """All families."""
         lag = GaugeMetricFamily(
             "trizone_region_lag_seconds", "Age of the oldest change that a region may not have.", labels=LABELS
         )
@@ -142,13 +141,12 @@ _JOURNAL_COUNTERS: Final[tuple[tuple[str, str, Callable[[regions_pb2.JournalStat
 
 
 class JournalMetrics(Collector):
-    """The metrics of strong tables. A standby reports only that it knows no leader."""
+    """The metrics of strong tables. A replicator that does not own the journals reports only `has_leader`, as 0."""
 
     def __init__(self, region: str, journals: Callable[[], list[regions_pb2.JournalStatus]]) -> None:
         self._region, self._journals = region, journals
 
     def collect(self) -> Iterator[CounterMetricFamily | GaugeMetricFamily]:
-        """All families."""
         labels = ("region", "table")
         journals = {each.table: each for each in self._journals()}  # an ended journal's witness may share a name
         has_leader = GaugeMetricFamily(

@@ -1,7 +1,10 @@
 """Delivers the last membership of a deleted global table to its other regions.
 
-Regions exchange only the tables that they have. So a table that is deleted before another region has heard of a removal
-would take that news with it. Auto-admin therefore keeps a tombstone, until every linked region has acknowledged it.
+Regions exchange only the tables that they have. If a table is deleted before another region has learned of a removal,
+the exchange can no longer deliver that news. Auto-admin therefore keeps a *tombstone*, the deleted table's definition,
+until each of its regions that is still a peer has acknowledged it. `RegionMembership` drives this in every round.
+
+The tombstones of deleted items are a different thing: see `horizon.py`.
 """
 
 from __future__ import annotations
@@ -35,10 +38,12 @@ class Tombstones:
         self._catalog = catalog
         self._peers = peers
         self._clock = clock
-        self._ack_times: dict[tuple[int, str], list[float]] = {}  # by table id and region
+        # When each acknowledgement came, by table id and region. After a restart, delivery begins again.
+        self._ack_times: dict[tuple[int, str], list[float]] = {}
 
     async def receive(self, request: regions_pb2.TombstonesRequest) -> regions_pb2.TombstonesReply:
-        """Regions/Tombstones."""
+        """Serve `Regions/Tombstones`: merge each into the local table of its name, and acknowledge those that succeed.
+        """
         reply = regions_pb2.TombstonesReply()
         await self._catalog.refresh()
         if request.to_region != self._region or not self._catalog.known:
@@ -53,7 +58,7 @@ class Tombstones:
         return reply
 
     async def send(self, region: str) -> None:
-        """Deliver the tombstones that are due to `region`."""
+        """Send `region` a batch of the tombstones that are due. After a failure, the next round tries again."""
         due = [tombstone for tombstone in self._tombstones_for(region) if self._is_due(tombstone, region)][:BATCH_MAX]
         if not due:
             return
@@ -66,12 +71,12 @@ class Tombstones:
             self._ack_times.setdefault((table, region), []).append(self._clock.boottime())
 
     def is_pending(self, name: str, region: str) -> bool:
-        """Whether `region` has yet to learn that an earlier table of this name was deleted."""
+        """Return whether `region` has yet to acknowledge that an earlier table of this name was deleted."""
         tombstones = self._tombstones_for(region)
         return any(each.name == name and (each.id, region) not in self._ack_times for each in tombstones)
 
     async def drop_delivered(self) -> None:
-        """Drop the tombstones that every linked region has acknowledged twice."""
+        """Drop from the catalog the tombstones that all their peer regions have acknowledged twice."""
         tombstones = self._catalog.topology.tombstones
         self._ack_times = {key: times for key, times in self._ack_times.items() if key[0] in tombstones}
         delivered = [id_ for id_, record in tombstones.items() if self._is_delivered(record.table)]
@@ -82,11 +87,13 @@ class Tombstones:
                 _log.debug("tombstones stay for now: %s", error.message)
 
     def _tombstones_for(self, region: str) -> list[Table]:
+        """Return the tombstones with an entry for `region`, or none unless it is known to support them."""
         if self._catalog.region_levels[region] < Feature.TABLE_TOMBSTONES:
             return []
         return [each.table for each in self._catalog.topology.tombstones.values() if replica_of(each.table, region)]
 
     def _is_due(self, tombstone: Table, region: str) -> bool:
+        """Return whether the first delivery is outstanding, or it is time for the second."""
         times = self._ack_times.get((tombstone.id, region), [])
         return not times or (len(times) == 1 and self._clock.boottime() - times[0] >= REDELIVERY_DELAY_S)
 

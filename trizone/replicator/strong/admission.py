@@ -1,4 +1,7 @@
-"""The rule by which a journal's leader admits writes. Pure.
+"""Decides, on a journal's leader, which submitted writes enter the journal: optimistic concurrency control. Pure.
+
+A region sends the leader a *submission*: new rows, and the *base*, the journal position that its table had applied when
+it computed them.
 
 A row is admitted only if no entry after its submission's base, committed or not, has its key. So every write was
 computed from the journal's previous value. A row that was refused once is refused in every later entry too, and one
@@ -18,15 +21,20 @@ KEY_OVERHEAD: Final = 100
 
 
 class JournalAdmission:
-    """The keys written in one epoch, whose first entry is at `opened`."""
+    """Tracks the keys recently written in one leader's epoch (Raft term), whose first entry is at `epoch_start`."""
 
     def __init__(self, epoch_start: int) -> None:
-        self._known_after = epoch_start  # what earlier entries wrote is unknown
+        self._known_after = epoch_start  # the keys that entries up to this position wrote are unknown
+        # By key, oldest first: the position and region of its last write.
         self._written: OrderedDict[bytes, tuple[int, str]] = OrderedDict()
         self._bytes = 0
 
     def entry_of(self, submission: regions_pb2.JournalEntry, position: int) -> bytes:
-        """The payload to append at `position`."""
+        """Return the encoded entry to append at `position`, and record its keys as written.
+
+        The entry has only the admitted rows. It lists the indexes of the others: in `lost` if another region has
+        written the key since the base, and in `expired` if the same region has, or if the base is too old to check.
+        """
         region, base = submission.region, submission.base
         entry = regions_pb2.JournalEntry(id=submission.id, region=region, ends=submission.ends)
         for index, row in enumerate(submission.rows):
@@ -45,6 +53,8 @@ class JournalAdmission:
         self._written[key] = (position, region)
 
     def _evict(self) -> None:
+        """Forget the oldest keys while over the memory limit. Submissions with a base before their writes then expire.
+        """
         while self._bytes > KEY_BYTES_MAX:
             key, (self._known_after, _) = self._written.popitem(last=False)
             self._bytes -= len(key) + KEY_OVERHEAD

@@ -1,6 +1,8 @@
 """Applies a journal's committed entries to this region's table, in order and one batch at a time.
 
-Each partition remembers the last position that it took, so a batch may be repeated, also by a deposed owner.
+The journal is the log through which three regions order a strong table's writes. One replicator owns it in each region,
+and runs the applier. Each partition remembers the last position that it took, so a batch may be repeated, also by a
+deposed owner. An entry with `ends` dissolves the journal, and names the *survivor*: the region that keeps the table.
 """
 
 from __future__ import annotations
@@ -27,7 +29,10 @@ RETRY_INTERVAL_S: Final = 0.2
 
 
 class JournalApplier:
-    """`table` has the id 0 in a witness, which writes nothing. `applied` is called with each entry's content."""
+    """Writes committed entries to the table, advances `log.applied`, and then calls `on_applied` with each.
+
+    In a witness, a region without the table, `table` has the id 0 and nothing is written.
+    """
 
     def __init__(
         self,
@@ -37,14 +42,14 @@ class JournalApplier:
         on_applied: Callable[[regions_pb2.JournalEntry], None],
     ) -> None:
         self.error = ""
-        """Why the last attempt failed."""
+        """Why the table refuses writes, for the status; empty after a success."""
         self._context, self._table, self._log, self._on_applied = context, table, log, on_applied
         self._cache: deque[Entry] = deque()  # the latest committed entries
         self._cached_bytes = 0
         self._wakeup = asyncio.Event()
 
     def committed(self, entries: Sequence[Entry]) -> None:
-        """The next committed entries."""
+        """Cache newly committed entries and wake `run`. Those that overflow the cache are read from the store later."""
         self._cache += entries
         self._cached_bytes += sum(map(_size, entries))
         while self._cached_bytes > CACHE_BYTES:
@@ -52,14 +57,17 @@ class JournalApplier:
         self._wakeup.set()
 
     async def run(self) -> str:
-        """Apply until the entry that dissolves the table, and return the survivor. Raises ApiError."""
+        """Apply entries as they are committed until one ends the journal, and return the survivor. Raises ApiError."""
         while not (survivor := await self.apply_to(self._log.commit)):
             await self._wakeup.wait()
             self._wakeup.clear()
         return survivor
 
     async def apply_to(self, last: int) -> str:
-        """Apply up to a position. Stops before an entry that dissolves the table, and returns its survivor."""
+        """Apply the entries up to the position `last`, retrying until the table takes them, and return "".
+
+        If an entry ends the journal, stop before it and return the survivor instead.
+        """
         log = self._log
         while log.applied < last:
             entries = self._from_cache() or await log.store.read(log.applied + 1, last)
@@ -82,6 +90,7 @@ class JournalApplier:
         return ""
 
     def _from_cache(self) -> list[Entry]:
+        """Take the next batch to apply out of the cache; empty if the cache lacks its first entry."""
         entries: list[Entry] = []
         size, next_position = 0, self._log.applied + 1
         while self._cache and self._cache[0].position <= next_position + len(entries) and size < BATCH_BYTES:
@@ -92,6 +101,7 @@ class JournalApplier:
         return entries
 
     async def _write(self, rows: list[storage_pb2.RegionalRow], position: int) -> bool:
+        """Write the rows of the entries up to `position` to their partitions, and return whether all succeeded."""
         context, journal = self._context, self._log.store.head.journal
         table = context.newest(self._table)
         try:

@@ -1,7 +1,14 @@
-"""Starts the journal of a new strong table in its three regions, and forgets the witness of an ended one.
+"""Creates the journal of a new strong table in its three regions, and cleans up after a journal has ended.
 
-A copy of the journal is made only on the founder's request, and votes only under the id that the founder recorded. So a
-region that has lost its copy never votes again. Every step may be repeated, by any number of replicators.
+The journal is the Raft log that orders the table's writes; `dynamo.journals` has its states. The *initiator*, the first
+of its regions, checks that the table is empty, has each region create a copy of the journal, and records the copies'
+random voter ids. The others learn those ids through the exchange of table definitions.
+
+A copy is made only on the initiator's request, and votes only under the recorded id. So a region that has lost its copy
+never votes again. Every step may be repeated, by any number of replicators.
+
+A *witness* is a region with a copy but no table; its catalog has a stand-in `Table` with the id 0. The *survivor* is
+the region that keeps the table when the journal ends.
 """
 
 from __future__ import annotations
@@ -33,7 +40,7 @@ from trizone.replicator.strong.store import create_copy
 CLEANUP_TIMEOUT_S: Final = 30.0
 """How long the survivor waits for a silent witness, and a witness for a journal that no region has."""
 ROUND_TIMEOUT_S: Final = 2.0
-"""A round begins no more journals after this long, since all global tables wait for it."""
+"""A round bootstraps no more journals after this long, since all global tables wait for it."""
 NOT_EMPTY: Final = "The table was not empty"
 
 _JournalsByRegion = Mapping[str, Mapping[int, Journal]]
@@ -43,17 +50,20 @@ _log = logging.getLogger(__name__)
 
 
 class JournalBootstrap:
-    """The part of a replicator's membership round that concerns journals."""
+    """The part of `RegionMembership` that concerns journals. That class calls `join` and `round`."""
 
     def __init__(self, context: JournalContext, peers: PeerRegions) -> None:
         self._context, self._catalog, self._peers = context, context.catalog, peers
         self._region = context.settings.region
         self._time = RunningTime(context.clock, CLEANUP_TIMEOUT_S / 2)
-        self._waiting_since: dict[int, float] = {}
+        self._waiting_since: dict[int, float] = {}  # by journal id: when the cleanup timeout began
         self._round_deadline = 0.0
 
     async def join(self, table: Table) -> regions_pb2.JoinReply:
-        """Make this region's copy of the founder's journal, after its table or as the witness."""
+        """Create this region's copy of the journal in the initiator's definition `table`, and reply with its voter id.
+
+        A replica's table must have been created before. A witness gets its catalog record here.
+        """
         journal = table.journal
         assert journal is not None
         try:
@@ -68,9 +78,9 @@ class JournalBootstrap:
             return regions_pb2.JoinReply(error=error.message)
 
     async def round(self, by_region: Mapping[str, Mapping[str, Table]], must_wait: Callable[[str, str], bool]) -> None:
-        """Take the next step for each journal. `heard` has the tables of the regions that answered.
+        """Take the next step for each journal. `by_region` has the tables of the regions that answered, by name.
 
-        `must_wait(name, region)`: the region may still hold an earlier table of this name.
+        `must_wait(name, region)` says whether the region may still hold an earlier table of this name.
         """
         local = [each for each in self._catalog.advertised() if each.journal or each.ended_journal]
         if not local:
@@ -81,6 +91,7 @@ class JournalBootstrap:
         }
         remote_tables = (each for tables in by_region.values() for each in tables.values())
         ended_ids = {each.ended_journal.id for each in remote_tables if each.ended_journal}
+        # A timer that `_clean_up` does not carry over in this round is reset.
         waiting_since, self._waiting_since = self._waiting_since, {}
         self._round_deadline = self._time.now() + ROUND_TIMEOUT_S
         local.sort(key=lambda _: self._context.random.below(1 << 30))  # one that hangs must not always come first
@@ -93,6 +104,7 @@ class JournalBootstrap:
                 _log.info("the journal of %s has to wait: %s", table.name, error)
 
     async def _advance(self, table: Table, remote: _JournalsByRegion, must_wait: Callable[[str, str], bool]) -> None:
+        """Create the copies if this region initiates a new journal; otherwise adopt the other regions' progress."""
         if (journal := table.journal) is None:
             return
         initiator, *others = journal.regions
@@ -106,6 +118,10 @@ class JournalBootstrap:
             await change_journal(self._catalog, table, partial(with_news, heard=views))
 
     async def _create_copies(self, table: Table, journal: Journal) -> None:
+        """Create a copy in every region and record the voter ids, or abandon the journal if it can never start.
+
+        Raises ApiError or PeerError if a later round should try again.
+        """
         for region in journal.regions[1:]:  # a new cluster starts at its own highest level, whatever its peers run
             level = self._catalog.region_levels.get(region, 0)
             if level < (Feature.VECTOR_INDEXES if table.vector_indexes else Feature.STRONG_REGIONS):
@@ -129,7 +145,7 @@ class JournalBootstrap:
         await change_journal(self._catalog, table, partial(with_voters, voters=tuple(voters)))
 
     async def _is_occupied(self, table: Table) -> bool:
-        """Each partition answers only once it refuses direct writes for good."""
+        """Return whether the table has items. Each partition answers only once it refuses direct writes for good."""
         executor = self._context.executor
 
         async def has_items(partition: Partition) -> bool:
@@ -141,6 +157,7 @@ class JournalBootstrap:
         return any(await fan_out(executor, table.id, has_items))
 
     async def _fail(self, table: Table, reason: str) -> None:
+        """Abandon the journal: the table takes direct writes again, and its other replicas become CREATION_FAILED."""
         _log.error("table %s does not get strong consistency: %s", table.name, reason)
         now_ms = int(self._context.clock.wall() * 1000)
         change = partial(without_journal, others="CREATION_FAILED", now_ms=now_ms, failure=reason)
@@ -149,7 +166,12 @@ class JournalBootstrap:
     async def _clean_up(
         self, table: Table, remote: _JournalsByRegion, ended_ids: set[int], waiting_since: Mapping[int, float]
     ) -> None:
-        """Drop a witness whose journal has ended, and the survivor's note of it once the witness is gone."""
+        """Drop what an ended journal leaves in the catalog.
+
+        A witness drops its record when a survivor advertises the journal in `ended_ids`, or when both other regions
+        have lacked it for the timeout. The survivor drops `ended_journal` once there is no witness left to read it, or
+        after the timeout. `waiting_since` has the previous round's timers.
+        """
         journal = table.ended_journal if table.id else table.journal
         if journal is None or journal.failure:
             return

@@ -1,4 +1,4 @@
-"""What the parts of a journal need of their replicator."""
+"""The dependencies that the replicator passes to every part of a strong table's journal."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ class JournalContext:
 
     @cached_property
     def rows(self) -> InternalRows:
-        """The region's table of journals."""
+        """The region's internal table that stores its copies of all journals, and the row that elects their owner."""
         return InternalRows(self, JOURNALS, "group", JOURNALS)
 
     def new_id(self) -> int:
-        """A random id above zero."""
+        """Return a random positive id of 63 bits."""
         return self.random.below((1 << 63) - 1) + 1
 
     def newest(self, table: Table) -> Table:
-        """The newest definition of a table, or the given one if the table is gone."""
+        """Return the newest definition of a table, or the given one if the table is gone."""
         return self.catalog.topology.table(table.id) or table

@@ -1,5 +1,9 @@
 """Runs all journals of a region while this replicator owns them, and serves their streams.
 
+A journal is the log through which three regions order a strong table's writes. A region's replicators compete to own
+all its journals (`ownership.py`). The owner runs an `OwnedJournal` for each, and dispatches to them the messages of
+other regions and the requests of this region's routers. The others stand by, and end such streams at once.
+
 Without a journal in the catalog it does nothing.
 """
 
@@ -29,6 +33,7 @@ from trizone.replicator.strong.writer import StrongCall
 
 METHOD: Final = "Regions/Journal"
 CALL_BYTES_MAX: Final = 128 << 20
+"""Routers' requests are refused as overload while the unanswered ones take more memory than this."""
 CALL_OVERHEAD: Final = 2 << 10
 SIZE_CHECK_INTERVAL_S: Final = 2.0
 FULL: Final = "The table's journal has reached journal_bytes_max, because one of its regions does not apply it"
@@ -37,7 +42,7 @@ _log = logging.getLogger(__name__)
 
 
 class JournalHost:
-    """The replicator calls `wake` periodically."""
+    """Competes for ownership of the region's journals, and runs them. The replicator calls `wake` periodically."""
 
     def __init__(self, context: JournalContext, transport: Transport, peers: PeerRegions) -> None:
         self._context, self._transport, self._peers = context, transport, peers
@@ -45,8 +50,9 @@ class JournalHost:
         self._tasks = Tasks()
         self._running: asyncio.Task[None] | None = None
         self._sweeping: asyncio.Task[None] | None = None
+        # The journal ids seen since the last sweep began; None before the first. Losing one calls for a sweep.
         self._journals_since_sweep: frozenset[int] | None = None
-        self._term: _OwnerTerm | None = None
+        self._term: _OwnerTerm | None = None  # None while this replicator stands by
 
     async def wake(self) -> None:
         """Start to compete for the journals if there are any, and delete the copies of those that are gone."""
@@ -62,26 +68,27 @@ class JournalHost:
             self._sweeping = self._tasks.restarting("journal_sweep", partial(self._sweep, journals))
 
     async def stop(self) -> None:
-        """End all journals."""
+        """Stop running the journals and competing for them."""
         await self._tasks.stop()
 
     def status(self) -> list[regions_pb2.JournalStatus]:
-        """The region's journals. A standby lists them too, so that those without an owner are noticed."""
+        """Return each journal's status. A standby lists them too, so that those without an owner are noticed."""
         if self._term is None:
             return [catalog_status(table, standby=True) for table in self._context.catalog.journals().values()]
         return self._term.status()
 
     async def serve_region(self, stream: Stream) -> None:
-        """Regions/Journal."""
+        """Serve `Regions/Journal`, the stream of consensus messages from another region, if this is the owner."""
         if (term := self._term) is not None:
             await term.serve(stream, term.receive_frame)
 
     async def serve_router(self, stream: Stream) -> None:
-        """Replicator/Strong."""
+        """Serve `Replicator/Strong`, the stream of a router's writes and barriers, if this is the owner."""
         if (term := self._term) is not None:
             await term.serve(stream, term.receive_requests)
 
     async def _sweep(self, journals: frozenset[int]) -> None:
+        """Delete the copies of journals that are gone. After a failure, the next `wake` tries again."""
         with suppress(ApiError):
             await delete_orphans(self._context)
             self._journals_since_sweep = journals
@@ -96,6 +103,7 @@ class JournalHost:
                 await asyncio.sleep(RENEW_INTERVAL_S)
 
     async def _own(self) -> None:
+        """Run the journals until ownership is lost or none is left."""
         _log.info("this replicator owns the region's journals")
         term = self._term = _OwnerTerm(self._context, self._transport, self._peers)
         try:
@@ -114,12 +122,12 @@ class _OwnerTerm:
         self._context, self._transport, self._peers = context, transport, peers
         self._tasks = Tasks()
         self._running: dict[int, asyncio.Task[None]] = {}
-        self._catalog_at = (0, 0)
-        self._links: dict[str, OwnerStream] = {}
-        self._streams: dict[BatchedStream, int] = {}  # with the id of the last request
-        self._awaiting_catalog: list[StrongCall] = []
-        self._call_bytes = 0
-        self._is_full = False
+        self._catalog_at = (0, 0)  # the catalog version that `journals` matches
+        self._links: dict[str, OwnerStream] = {}  # outgoing streams by region, shared by all journals
+        self._streams: dict[BatchedStream, int] = {}  # incoming streams, each with the id of its last request
+        self._awaiting_catalog: list[StrongCall] = []  # calls for journals that are not known here
+        self._call_bytes = 0  # the size of all unanswered calls
+        self._is_full = False  # the table of journals exceeds `journal_bytes_max`
         self._follow_catalog()
         self._tasks.repeating("journal_beats", self._tick, lambda: TIMING.beat)
         self._tasks.repeating("journal_size", self._check_size, lambda: SIZE_CHECK_INTERVAL_S)
@@ -140,6 +148,7 @@ class _OwnerTerm:
                 stream.close()
 
     async def serve(self, stream: Stream, receive: Callable[[BatchedStream, bytes], None]) -> None:
+        """Pass a stream's messages to `receive` until the stream or the ownership ends."""
         batched = BatchedStream(stream)
         self._streams[batched] = 0
         try:
@@ -148,11 +157,13 @@ class _OwnerTerm:
             del self._streams[batched]
 
     def receive_frame(self, _: BatchedStream, frame: bytes) -> None:
+        """Dispatch another region's messages to their journals."""
         for message in regions_pb2.JournalFrame.FromString(frame).messages:
             if (journal := self.journals.get(message.journal)) is not None:
                 journal.receive(message)
 
     def receive_requests(self, stream: BatchedStream, message: bytes) -> None:
+        """Start a call for each of a router's requests."""
         now = self._context.clock.boottime()
         for request in regions_pb2.StrongRequests.FromString(message).requests:
             if request.id <= self._streams[stream]:
@@ -172,6 +183,7 @@ class _OwnerTerm:
                 self._awaiting_catalog.append(call)
 
     def _start(self, call: StrongCall) -> None:
+        """Hand a call to its journal, unless that is gone or only a witness's, or the call is a write without room."""
         if (journal := self.journals.get(call.request.journal)) is None or not journal.table.id:
             call.give_up(DISSOLVED)
         elif self._is_full and journal.is_held_back and call.request.HasField("write"):
@@ -184,7 +196,7 @@ class _OwnerTerm:
         stream.send(regions_pb2.StrongReplies(replies=[{"id": id_, "result": result}]).SerializeToString())
 
     async def _refresh_and_start(self) -> None:
-        """The router's catalog may be newer."""
+        """Refresh the catalog, then start the calls for unknown journals: the router's catalog may have been newer."""
         calls, self._awaiting_catalog = self._awaiting_catalog, []
         await self._context.catalog.refresh()
         self._follow_catalog()
@@ -192,6 +204,7 @@ class _OwnerTerm:
             self._start(call)
 
     def _follow_catalog(self) -> None:
+        """Start and stop journals to match the catalog, and open a stream to each of their other regions."""
         catalog = self._context.catalog
         if catalog.topology.at == self._catalog_at:
             return
@@ -215,6 +228,7 @@ class _OwnerTerm:
             journal.tick()
 
     async def _check_size(self) -> None:
+        """Update `_is_full`, but only while a journal grows because a region does not apply it."""
         if any(journal.is_held_back for journal in self.journals.values()):
             with suppress(ApiError):
                 self._is_full = await self._context.rows.partition_size() > self._context.settings.journal_bytes_max

@@ -1,4 +1,12 @@
-"""Runs one journal in the replicator that owns it: claims the copy, runs its parts, and starts over on failure."""
+"""Runs one journal in the replicator that owns it: claims the copy, runs its parts, and starts over on failure.
+
+The journal is the Raft log through which three regions order a strong table's writes; `dynamo.journals` has its states.
+`OwnedJournal` lasts as long as the ownership, and `host.py` feeds it calls, messages and ticks. Each time that it
+claims the region's stored copy, it starts a new *generation*, an `OpenJournal`, which any failure closes.
+
+A journal ends when an entry *dissolves* it and names the *survivor*, the region that keeps the table, or when an
+operator forces this region to go on alone.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +47,7 @@ _log = logging.getLogger(__name__)
 
 
 def catalog_status(table: Table, *, standby: bool) -> regions_pb2.JournalStatus:
-    """What the catalog knows of the journal of a table or witness."""
+    """Return the part of a journal's status that the catalog knows. A witness's name loses its suffix `/<id>`."""
     journal, name = table.journal, table.name.partition("/")[0]
     assert journal is not None
     return regions_pb2.JournalStatus(
@@ -48,7 +56,7 @@ def catalog_status(table: Table, *, standby: bool) -> regions_pb2.JournalStatus:
 
 
 class OpenJournal:
-    """One generation of a journal: its voter, applier and writer."""
+    """One generation of a journal: its log, voter, applier and writer. It is the voter's `VoterHost`."""
 
     def __init__(
         self,
@@ -58,7 +66,7 @@ class OpenJournal:
         links: Mapping[str, OwnerStream],
     ) -> None:
         assert table.journal is not None
-        self.survivor = ""
+        self.survivor = ""  # the region that keeps the table, once the applier has reached the journal's end
         self.error: Exception | None = None
         self._tasks = Tasks()
         self.log = JournalLog(store)
@@ -70,26 +78,26 @@ class OpenJournal:
         self.run(self._apply)
 
     def send(self, region: str, message: regions_pb2.JournalMessage) -> None:
-        """As `VoterHost.send`."""
+        """Send a message to another region's owner, or drop it if there is no stream."""
         if (link := self._links.get(region)) is not None and link.owner is not None:
             link.owner.send(regions_pb2.JournalFrame(messages=[message]).SerializeToString())
 
     def is_congested(self, region: str) -> bool:
-        """As `VoterHost.is_congested`."""
+        """Return whether much is queued on the stream to the region."""
         return (link := self._links.get(region)) is not None and link.owner is not None and link.owner.is_congested
 
     def committed(self, entries: Sequence[Entry]) -> None:
-        """As `VoterHost.committed`."""
+        """Pass newly committed entries to the applier and the writer."""
         self.applier.committed(entries)
         for entry in entries:
             self.writer.committed(regions_pb2.JournalEntry.FromString(entry.payload))
 
     def leader_changed(self) -> None:
-        """As `VoterHost.leader_changed`."""
+        """Resend the submissions under way, which the old leader may have lost."""
         self.writer.resend(at_once=True)
 
     def run(self, work: Callable[[], Awaitable[None]]) -> None:
-        """As `VoterHost.run`."""
+        """Run `work` in the background. Its failure closes this generation."""
 
         async def guarded() -> None:
             try:
@@ -100,7 +108,7 @@ class OpenJournal:
         self._tasks.essential(guarded())
 
     def close(self, error: Exception | None = None) -> None:
-        """End this generation."""
+        """Stop this generation's tasks and sends. `self.error` keeps the first error."""
         self.error, self._links = self.error or error, {}
         self._tasks.cancel()
 
@@ -116,15 +124,16 @@ class OwnedJournal:
         self.table = table
         self.open: OpenJournal | None = None
         self._context, self._links = context, links
-        self._calls: list[StrongCall] = []
-        self._error, self._is_lost = "", False
+        self._calls: list[StrongCall] = []  # routers' calls; `tick` drops the answered ones
+        self._error, self._is_lost = "", False  # lost: the copy is missing, or is not the recorded voter's
         self._leader_seen_at = self._trimmed_at = context.clock.boottime()
-        self._last_position_then = 0  # the end of the log at `_trimmed_at`
-        self._changed = asyncio.Event()
+        # The end of the log at `_trimmed_at`. Once the log is trimmed past it, both are set anew.
+        self._last_position_then = 0
+        self._changed = asyncio.Event()  # wakes `_serve` to look for an error or the journal's end
 
     @property
     def journal(self) -> Journal:
-        """As the catalog has it."""
+        """The journal's definition, as the catalog has it."""
         assert self.table.journal is not None
         return self.table.journal
 
@@ -135,7 +144,7 @@ class OwnedJournal:
 
     @property
     def refusal(self) -> str:
-        """Why no call can succeed now."""
+        """The reason why no call can succeed now, or "" if calls are accepted."""
         if self._is_lost:
             return LOST
         if self.journal.state == "FORCED":
@@ -145,7 +154,7 @@ class OwnedJournal:
         return CUT_OFF if self._context.clock.boottime() - self._leader_seen_at > CUT_OFF_TIMEOUT_S else ""
 
     def add(self, call: StrongCall) -> None:
-        """Start a call, or keep it until the journal is open."""
+        """Start a router's call, keep it until the journal is open, or fail it at once if it cannot succeed."""
         if refusal := self.refusal:
             call.give_up(refusal)
             return
@@ -163,20 +172,20 @@ class OwnedJournal:
             self._leader_seen_at = self._context.clock.boottime()
 
     def tick(self) -> None:
-        """Call once per beat."""
+        """Run the timers, once per heartbeat: fail calls that are late or hopeless, and tick the open generation."""
         now, refusal = self._context.clock.boottime(), self.refusal
         for call in self._calls:
             if call.answer is not None and (refusal or call.deadline <= now):
                 call.give_up(refusal or "The table's regions did not agree in time")
         self._calls = [call for call in self._calls if call.answer is not None]
-        if not self.journal.voters:
+        if not self.journal.voters:  # the timeouts begin only after the bootstrap
             self._leader_seen_at = self._trimmed_at = now
         self._call_open(partial(self._tick_open, now))
         if refusal or (self.open is not None and self.open.error is not None):
             self._changed.set()
 
     def status(self) -> regions_pb2.JournalStatus:
-        """For operators."""
+        """Return the journal's status, for `trizone regions status` and the metrics."""
         status = catalog_status(self.table, standby=False)
         status.trouble = self._error or self.refusal
         if not self._error and (self.journal.state == "FORCED" or (self.open is not None and self.open.survivor)):
@@ -191,7 +200,7 @@ class OwnedJournal:
         return status
 
     async def run(self) -> None:
-        """Serve until cancelled."""
+        """Run one generation after another until cancelled. None starts before the voters are known."""
         try:
             while True:
                 try:
@@ -208,6 +217,7 @@ class OwnedJournal:
                 call.give_up("The table's journal has moved or ended")
 
     async def _serve(self) -> None:
+        """Claim the copy and run one generation, until it fails or the journal is FORCED."""
         context, journal = self._context, self.journal
         store = await JournalStore.claim(context, journal.id)
         if store is None or store.head.voter != journal.voters[journal.regions.index(context.settings.region)]:
@@ -235,13 +245,20 @@ class OwnedJournal:
             self._calls.clear()
 
     async def _survive(self) -> None:
-        """The voter goes on if this fails, since the other regions may not know yet that the end is committed."""
+        """Make this region's table the only replica, open to direct writes, and have the others delete theirs.
+
+        The voter goes on if this fails, since the other regions may not know yet that the end is committed.
+        """
         change = partial(without_journal, others="DELETING", now_ms=int(self._context.clock.wall() * 1000))
         with suppress(ApiError):
             await change_journal(self._context.catalog, self.table, change)
 
     async def _detach(self) -> None:
-        """Apply the whole copy: with the leader's, an entry that is not known to be committed was acknowledged."""
+        """Apply the whole copy and detach the table from its other regions, as an operator has ordered.
+
+        Entries that are not known to be committed are applied too: this copy and the leader's are a majority, so they
+        may have been acknowledged.
+        """
         context = self._context
         if (store := await JournalStore.claim(context, self.journal.id)) is not None:
             await JournalApplier(context, self.table, JournalLog(store), lambda _: None).apply_to(store.head.last)
@@ -261,7 +278,7 @@ class OwnedJournal:
             opened.writer.resend(at_once=False)
 
     def _call_open(self, work: Callable[[OpenJournal], None]) -> None:
-        """A failure in one journal must not stop the others."""
+        """Call `work` on the open generation, if any. An exception closes only that, so the other journals go on."""
         if (opened := self.open) is not None and opened.error is None:
             try:
                 work(opened)

@@ -1,4 +1,8 @@
-"""Queues a voter's writes and flushes them to its copy of the journal, one batch at a time."""
+"""Queues a journal voter's writes and flushes them to its region's copy of the journal, one batch at a time.
+
+This is the write-ahead log between `JournalVoter`, which must not wait, and `JournalStore`. Each flush also saves the
+epoch and vote, and deletes entries that all regions have applied.
+"""
 
 from __future__ import annotations
 
@@ -19,25 +23,33 @@ from trizone.replicator.strong.store import DELETES_MAX, JournalStore
 FLUSH_BYTES: Final = 2 << 20
 FLUSH_ENTRIES: Final = 100
 OVERDRAFT_BYTES_MAX: Final = 32 << 20
-"""Items that a full disk still takes. Those that were under way would otherwise block later barriers and deletes."""
+"""How many bytes of items are still flushed to a full disk. Entries that were already under way would otherwise block
+the barriers and deletes behind them.
+"""
 
 
 class JournalLog:
-    """The owner sets `commit`, `applied` and `trim_to`. They are saved with the next flush."""
+    """The write queue of one copy of a journal.
+
+    Its users set three positions, which take effect with the next flush. The voter sets `commit`, and `trim_to`, up to
+    which all regions have applied the journal. The applier sets `applied`.
+    """
 
     def __init__(self, store: JournalStore) -> None:
         head = store.head
         self.store = store
         self.commit, self.applied, self.trim_to = head.commit, head.applied, 0
         self._hard_state = HardState(head.epoch, head.vote)
-        self._shape = Log(self.summary())  # of the copy, which a long queue reaches in several flushes
+        # The positions and epochs in the stored copy, without payloads. They lag behind the consensus core's log, since
+        # a long queue takes several flushes.
+        self._shape = Log(self.summary())
         self._queued: deque[Entry] = deque()
         self._flush_callbacks: list[Callable[[], None]] = []
         self._flush_needed = asyncio.Event()
         self._is_flushing = False
 
     def summary(self) -> LogSummary:
-        """The copy as the consensus core wants it."""
+        """Describe the stored entries in the form from which the consensus core starts."""
         head = self.store.head
         return LogSummary(head.last, head.spans, head.first)
 
@@ -47,7 +59,7 @@ class JournalLog:
         return self.store.head.overdraft > 0
 
     def add(self, state: HardState | None, entries: Sequence[Entry]) -> None:
-        """Queue an epoch and vote, and entries that replace those at their positions and all after."""
+        """Queue a new epoch and vote, if any, and entries that replace those at their positions and all after."""
         self._hard_state = state or self._hard_state
         while entries and self._queued and self._queued[-1].position >= entries[0].position:
             self._queued.pop()
@@ -55,21 +67,22 @@ class JournalLog:
         self._flush_needed.set()
 
     def after_flush(self, callback: Callable[[], None]) -> None:
-        """Call back once all that is queued now is durable."""
+        """Call `callback` once everything that is queued now is durable; at once if it already is."""
         if self._is_flushing or self._flush_needed.is_set():
             self._flush_callbacks.append(callback)
         else:
             callback()
 
     def trim(self) -> None:
-        """Flush, if there are entries to delete, or to find out whether the disks have room again."""
+        """Request a flush if there are entries to delete, or to find out whether full disks have room again."""
         if self._trimmable or self.is_full:
             self._flush_needed.set()
 
     async def run(self, on_flushed: Callable[[int, int], None], on_trim: Callable[[int], None]) -> None:
         """Flush until cancelled. Raises ApiError, after which the copy must be claimed again.
 
-        `flushed` gets the last position and its epoch, and `trimming` the first position that will be left.
+        `on_flushed` gets the position and epoch of each flush's last entry. `on_trim` is called before entries are
+        deleted, with the first position that will be left.
         """
         while True:
             await self._flush_needed.wait()
@@ -85,7 +98,7 @@ class JournalLog:
                 if (remaining := remaining - len(entries)) <= 0 or not self._queued:
                     break
             self._is_flushing = False
-            if not self._flush_needed.is_set():
+            if not self._flush_needed.is_set():  # nothing was queued meanwhile, so later callbacks need not wait
                 callbacks, self._flush_callbacks = callbacks + self._flush_callbacks, []
             for callback in callbacks:
                 callback()
@@ -94,6 +107,7 @@ class JournalLog:
 
     @property
     def _trimmable(self) -> int:
+        """The number of stored entries that every region, including this one, has applied."""
         return max(0, min(self.trim_to, self.applied) + 1 - self.store.head.first)
 
     def _next_entries(self) -> list[Entry]:
@@ -105,11 +119,12 @@ class JournalLog:
         return entries
 
     async def _flush(self, entries: list[Entry], on_trim: Callable[[int], None]) -> None:
+        """Write the entries with a new head, and trim. On a full disk, use the overdraft or raise DiskFullError."""
         shape, head = self._shape, self.store.head
         if entries:
             shape.cut(entries[0].position)
             shape.append(entries)
-            shape.forget(shape.last_position)
+            shape.forget(shape.last_position)  # keep no payloads in memory
         first = head.first + min(self._trimmable, DELETES_MAX + len(entries))
         if first > head.first:
             on_trim(first)
@@ -128,6 +143,7 @@ class JournalLog:
         rows = (row for entry in entries for row in regions_pb2.JournalEntry.FromString(entry.payload).rows)
         size = sum(len(row.body) for row in rows)
         try:
+            # While the disks count as full, even a flush without items asks for room, to notice when there is some.
             await self.store.flush(replace(head, overdraft=0), entries, adds_no_items=not (size or self.is_full))
         except DiskFullError:
             if head.overdraft + size > OVERDRAFT_BYTES_MAX:

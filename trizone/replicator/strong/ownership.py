@@ -1,6 +1,10 @@
-"""Chooses the replicator that runs a region's journals, by a row that its holder keeps changing.
+"""Elects the one replicator that runs a region's journals, the logs of its strong tables.
 
-It only prevents duels. Safety rests on the generation in each journal's head, so no clock matters here.
+The owner keeps writing a new random token to one row of the internal table of journals, by compare-and-set. The other
+replicators stand by and poll the row, and take it over when the token stops changing.
+
+The election only keeps replicators from deposing each other over and over. Safety rests on the generation in each
+journal's head (`store.py`), so no clock matters here.
 """
 
 from __future__ import annotations
@@ -18,16 +22,19 @@ _ROW: Final = "owner"
 
 
 class JournalOwnership:
-    """All methods raise ApiError."""
+    """This replicator's side of the election, which `JournalHost` drives. All methods raise ApiError."""
 
     def __init__(self, context: JournalContext) -> None:
         self._context = context
         self._name = f"{context.settings.name} {context.settings.listen}"
-        self._token = ""
+        self._token = ""  # the last one that this process tried to write
         self._has_read_row = False
 
     async def acquire(self) -> None:
-        """Wait until this process holds the row. One that has just started takes it from its namesake at once."""
+        """Wait until this process holds the row.
+
+        A process that has just started takes the row at once if it bears its own name and address, as after a restart.
+        """
         last_token, unchanged_reads = None, 0
         while True:
             row: Any = await self._context.rows.get(_ROW)
@@ -40,11 +47,12 @@ class JournalOwnership:
             await asyncio.sleep(RENEW_INTERVAL_S)
 
     async def renew(self) -> bool:
-        """Whether this process still holds the row, after the interval."""
+        """Sleep for one interval, write a new token, and return whether this process still holds the row."""
         await asyncio.sleep(RENEW_INTERVAL_S)
         return await self._swap_token(self._token)
 
     async def _swap_token(self, token: str) -> bool:
+        """Write a new token if the row is missing or still has `token`, and return whether it was written."""
         self._token = f"{self._context.new_id():x}"
         unchanged = condition_of("attribute_not_exists(#t) OR #t = :t", {":t": {"S": token}}, {"#t": "token"})
         row: Any = {"holder": {"S": self._name}, "token": {"S": self._token}}

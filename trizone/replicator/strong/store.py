@@ -1,7 +1,8 @@
-"""A region's copy of one journal: a head row and a row per entry, in the internal table of journals.
+"""Stores a region's copy of one journal, the Raft log of a strong table, in the internal table of journals.
 
-An owner claims the copy by raising the head's generation. Each flush writes entries and head atomically, on condition
-that the head is unchanged, so nothing that an earlier owner writes can land afterwards. All calls raise ApiError.
+A copy is a *head* row with its metadata, and one row per entry. The replicator that owns the journal claims the copy by
+raising the head's *generation*, a fencing token. Each flush writes entries and head atomically, on condition that the
+head is unchanged, so nothing that an earlier owner writes can land afterwards. All calls raise ApiError.
 """
 
 from __future__ import annotations
@@ -27,31 +28,26 @@ _HEAD_PREFIX: Final = "head/"
 
 
 class JournalHead(msgspec.Struct, frozen=True):
-    """Everything about a copy but its entries, which are those from `first` to `last`.
-
-    `made_at`: a version of the catalog that knew the journal. `spans`: as in `LogSummary`. `highest`: no row lies
-    beyond it. Up to `commit` the log is final, and up to `applied` the table has it. `overdraft`: the bytes of items
-    taken since the disks are full.
-    """
+    """The metadata of a copy, whose entries are those at the positions from `first` to `last`."""
 
     journal: int
-    voter: int
-    made_at: tuple[int, int]
-    generation: int = 0
-    flushes: int = 0
-    epoch: int = 0
+    voter: int  # random, so that a copy that is made again cannot vote as the lost one
+    made_at: tuple[int, int]  # a version of the catalog that knew the journal
+    generation: int = 0  # raised by each claim
+    flushes: int = 0  # raised by each flush
+    epoch: int = 0  # with `vote`, Raft's persistent term and vote
     vote: int = 0
     first: int = 1
     last: int = 0
-    highest: int = 0
-    spans: tuple[tuple[int, int], ...] = ()
-    commit: int = 0
-    applied: int = 0
-    overdraft: int = 0
+    highest: int = 0  # no row lies beyond it; rows of a truncated log may lie beyond `last`
+    spans: tuple[tuple[int, int], ...] = ()  # as in `LogSummary`
+    commit: int = 0  # the log is final up to this position
+    applied: int = 0  # the table has the entries up to this position
+    overdraft: int = 0  # the bytes of items taken since the disks became full
 
 
 class JournalStore:
-    """The copy as one generation of owner has last written it."""
+    """One owner's handle on a copy. `head` is the head as this owner last wrote it."""
 
     def __init__(self, context: JournalContext, head: JournalHead) -> None:
         self.head = head
@@ -59,7 +55,7 @@ class JournalStore:
 
     @classmethod
     async def claim(cls, context: JournalContext, journal: int) -> JournalStore | None:
-        """Take the copy over; None if this region has none."""
+        """Take the copy over, fencing off earlier owners. Return None if this region has no copy."""
         while (row := await context.rows.get(_head_name(journal))) is not None:
             claimed = replace(head := _head_of(row), generation=head.generation + 1)
             rows: dict[str, Item | None] = {_head_name(journal): _row_of(claimed)}
@@ -68,7 +64,10 @@ class JournalStore:
         return None
 
     async def flush(self, head: JournalHead, entries: Sequence[Entry], *, adds_no_items: bool) -> None:
-        """Write the head and the entries, and delete those that now lie before `head.first`."""
+        """Write the head and the entries, and delete those that now lie before `head.first`.
+
+        With `adds_no_items`, a full disk accepts the write. Fails if another owner has claimed the copy.
+        """
         head = replace(head, flushes=self.head.flushes + 1)
         rows: dict[str, Item | None] = {_head_name(head.journal): _row_of(head)}
         rows.update(dict.fromkeys(map(self._entry_name, range(self.head.first, head.first))))
@@ -83,7 +82,10 @@ class JournalStore:
         self.head = head
 
     async def read(self, first: int, last: int, max_bytes: int = PAGE_BYTES) -> list[Entry]:
-        """Entries from `first` on, at least one. Unless they are committed, a later owner may have replaced them."""
+        """Return entries from `first` up to at most `last`: as many as `max_bytes` allows, but at least one.
+
+        Unless they are committed, a later owner may have replaced them.
+        """
         rows: list[Any] = await self._rows.page(self._entry_name(first), self._entry_name(last), max_bytes)
         if not rows or rows[0]["name"]["S"] != self._entry_name(first):
             raise _deposed_error()
@@ -105,7 +107,7 @@ class JournalStore:
 
 
 async def create_copy(context: JournalContext, journal: int) -> int:
-    """Make an empty copy, unless there is one, and return its voter id. The catalog must know the journal."""
+    """Create an empty copy, unless there is one, and return its voter id. The catalog must know the journal."""
     await context.rows.create_table(Feature.STRONG_REGIONS)
     head = JournalHead(journal, context.new_id(), context.catalog.topology.at)
     await context.rows.put(_head_name(journal), _row_of(head), "attribute_not_exists(head)")
@@ -115,7 +117,10 @@ async def create_copy(context: JournalContext, journal: int) -> int:
 
 
 async def delete_orphans(context: JournalContext) -> None:
-    """Delete the copies whose journal the catalog no longer has."""
+    """Delete the copies whose journal the catalog no longer has.
+
+    A copy that was made at a newer catalog version than this process has seen is kept: its journal may just be new.
+    """
     heads = [_head_of(row) for row in await context.rows.last(1 << 30, _HEAD_PREFIX)]
     at, journals = context.catalog.topology.at, context.catalog.journals()
     for head in heads:
@@ -141,6 +146,7 @@ def _version(head: JournalHead) -> AttributeValue:
 
 
 def _head_unchanged(head: JournalHead) -> storage_pb2.Condition:
+    """Return the condition that the stored head still has the generation and flush count of `head`."""
     return condition_of("version = :version", {":version": _version(head)})
 
 

@@ -1,7 +1,16 @@
-"""One region's vote in a journal: hosts the consensus core, and exchanges its messages with the other two regions.
+"""Runs this region's Raft voter for the journal of a strong table, and exchanges its messages with the other two
+regions.
 
-The core's leases are never used for reads, because a deposed owner keeps answering beats. They only keep elections
-from disturbing a live leader.
+The consensus core (`trizone.replication`) does no I/O. This module feeds it messages and time, and performs the effects
+that it returns: log writes, sends, and delivery of committed entries. It adds *beats* (heartbeats), flow control, and
+the leader's admission of *submissions*, the entries that regions propose. An *epoch* is Raft's term, and a *position*
+its index.
+
+Each replicator that takes over the region's copy of the journal has a new *generation*. Replies name the generation
+that asked, and other generations drop them.
+
+The core's leases are never used for reads, because a deposed owner keeps answering beats. They only keep elections from
+disturbing a live leader.
 """
 
 from __future__ import annotations
@@ -48,13 +57,13 @@ class VoterHost(Protocol):
         """Send a message, which may get lost."""
 
     def is_congested(self, region: str) -> bool:
-        """Whether much waits for the stream that all journals share."""
+        """Return whether much is queued on the stream to the region, which all journals share."""
 
     def committed(self, entries: Sequence[Entry]) -> None:
-        """The next entries that are committed, and durable here."""
+        """Take the next entries that are committed, and durable here."""
 
     def leader_changed(self) -> None:
-        """Submissions that are under way may have been lost."""
+        """React to a change of leader, in which submissions under way may have been lost."""
 
     def run(self, work: Callable[[], Awaitable[None]]) -> None:
         """Run a coroutine function in the background. Its failure closes the voter."""
@@ -62,22 +71,23 @@ class VoterHost(Protocol):
 
 @dataclass(slots=True)
 class _Follower:
-    """What the leader knows of another region. `unacknowledged` has the last position and size of each Append."""
+    """What the leader knows of another region's voter."""
 
-    confirmed_at: float = NEVER
+    confirmed_at: float = NEVER  # when the leader sent the latest beat that it confirmed
     applied: int = 0
-    is_full: bool = False
-    waiting_since: float = NEVER
+    is_full: bool = False  # its disks
+    waiting_since: float = NEVER  # since when the leader has waited for its next acknowledgement
+    # The last position and the size of each Append in flight.
     unacknowledged: deque[tuple[int, int]] = field(default_factory=deque)
 
 
 class _BeatContact:
-    """The core's `Contact`."""
+    """Implements the core's `Contact`, which says when the leader and each follower were last heard, from beats."""
 
     def __init__(self, peers: Sequence[int]) -> None:
-        self.heard_at = NEVER
+        self.heard_at = NEVER  # when the leader's last beat arrived
         self.followers = {peer: _Follower() for peer in peers}
-        self.changed_at = NEVER
+        self.changed_at = NEVER  # when the core last reported a change of leadership
 
     def answered_at(self) -> float:
         return self.heard_at
@@ -94,7 +104,7 @@ class _BeatContact:
 
 
 class JournalVoter:
-    """The voter of one generation."""
+    """This region's voter in one journal, for one generation. `OwnedJournal` calls `tick` and `receive`."""
 
     def __init__(self, context: JournalContext, journal: Journal, log: JournalLog, host: VoterHost) -> None:
         head = log.store.head
@@ -117,36 +127,36 @@ class JournalVoter:
             memory_bytes=MEMORY_BYTES,
         )
         self._election_timeout_s = self.core.election_timeout()
-        self._admission: tuple[int, JournalAdmission] | None = None
-        self._deferred: dict[int, regions_pb2.JournalEntry] = {}  # until a new leader may write
-        self._leader_durable = (0, 0)  # epoch and position
-        self._announced = (0, 0)
+        self._admission: tuple[int, JournalAdmission] | None = None  # with the epoch that it is for
+        self._deferred: dict[int, regions_pb2.JournalEntry] = {}  # submissions by id, until a new leader may write
+        self._leader_durable = (0, 0)  # the leader's epoch, and the position up to which it has flushed
+        self._announced = (0, 0)  # the epoch and position of the last `_announce`
         host.run(partial(log.run, self._flushed, self.core.snapshots.trimmed))
 
     @property
     def leader(self) -> str:
-        """The region that leads, if one is known and alive."""
+        """The region that leads, or "" unless one is known and alive."""
         core = self.core
         is_alive = core.leading is not None or core.hears_leader(self._clock.boottime())
         return self._regions[core.leader] if is_alive else ""
 
     @property
     def silent(self) -> list[str]:
-        """On the leader, the regions that do not answer."""
+        """On the leader, the regions that have confirmed no beat for an election timeout; otherwise empty."""
         since = self._clock.boottime() - TIMING.election_max
         if self.core.leading is None or self._contact.changed_at > since:
             return []
         return [self._regions[peer] for peer, each in self._contact.followers.items() if each.confirmed_at < since]
 
     def submit(self, submission: regions_pb2.JournalEntry) -> None:
-        """Take a submission to the leader, if one is known. It may get lost."""
+        """Propose a submission, or forward it to the leader if one is known. It may get lost."""
         if self.core.leading is not None:
             self._propose(submission)
         elif self.core.leader:
             self._send(self.core.leader, regions_pb2.JournalMessage(submission=submission))
 
     def tick(self) -> None:
-        """Call once per beat."""
+        """Run the timers, once per beat: check the quorum or start an election, send the leader's beat, and trim."""
         core, now = self.core, self._clock.boottime()
         if core.leading is not None:
             self._perform(core.elections.check_quorum(now))
@@ -160,7 +170,7 @@ class JournalVoter:
             followers = self._contact.followers.values()
             self._log.trim_to = max(self._log.trim_to, min(self._log.applied, *(each.applied for each in followers)))
             full = [self._log.is_full, *(each.is_full for each in followers if now - each.confirmed_at < TIMING.lease)]
-            self.lacks_room = any(full) and full.count(False) < 2
+            self.lacks_room = any(full) and full.count(False) < 2  # two of three are a majority
             self._beat(now)
         self._log.trim()
 
@@ -192,7 +202,7 @@ class JournalVoter:
     # --- the core's effects ---
 
     def _perform(self, effects: Effects, generation: int = 0) -> None:
-        """`generation` is that of the request which caused the effects, for the replies."""
+        """Carry out the core's effects. Replies get `generation`, that of the request which caused them."""
         if effects.save is not None or effects.append:
             self._log.add(effects.save, effects.append)
         for message in effects.send_at_once:
@@ -219,9 +229,11 @@ class JournalVoter:
         self._announce()
 
     async def _load(self, first: int, last: int) -> None:
+        """Read entries that the core no longer has in memory, and hand them to it."""
         self._perform(self.core.loaded(await self._log.store.read(first, last)))
 
     def _send_core(self, message: Message, generation: int) -> None:
+        """Encode and send a message of the core."""
         match message:
             case Append():
                 self._send(message.to, regions_pb2.JournalMessage(append=convert.append_to_wire(message)))
@@ -236,6 +248,7 @@ class JournalVoter:
                 self._send(message.to, regions_pb2.JournalMessage(vote=vote), generation)
 
     def _send(self, to: int, message: regions_pb2.JournalMessage, generation: int = 0) -> None:
+        """Address and send a message. A reply passes the request's `generation`; others carry this voter's own."""
         message.journal, message.from_voter, message.to_voter = self._journal.id, self.core.replica, to
         message.generation = generation or self._generation
         self._host.send(self._regions[to], message)
@@ -243,6 +256,10 @@ class JournalVoter:
     # --- as the leader ---
 
     def _propose(self, submission: regions_pb2.JournalEntry) -> None:
+        """Append a submission with the rows that pass admission.
+
+        It is deferred while a new leader may not write yet, and dropped while too much is uncommitted.
+        """
         core = self.core
         assert core.leading is not None
         if not core.may_write():
@@ -254,6 +271,7 @@ class JournalVoter:
             self._perform(core.propose([payload], self._clock.boottime()))
 
     def _replicate(self, peer: int) -> None:
+        """Send a follower the entries that it lacks, as far as flow control allows."""
         unacknowledged = self._contact.followers[peer].unacknowledged
         while sum(size for _, size in unacknowledged) < UNACKNOWLEDGED_BYTES_MAX:
             if unacknowledged and self._host.is_congested(self._regions[peer]):
@@ -267,6 +285,7 @@ class JournalVoter:
                 self._send_append(append)
 
     async def _fetch(self, fetch: Fetch) -> None:
+        """Read from the store the entries that a lagging follower needs, and send them."""
         entries = await self._log.store.read(fetch.first_position, self.core.log.memory_first - 1, fetch.max_bytes)
         if (append := self.core.sending.fetched(fetch.peer, tuple(entries))) is not None:
             self._send_append(append)
@@ -281,6 +300,7 @@ class JournalVoter:
         self._send_core(append, 0)
 
     def _acknowledged(self, reply: AppendReply, now: float) -> None:
+        """Handle a follower's reply to an Append. A rejection voids all Appends in flight to it."""
         follower = self._contact.followers[reply.sender]
         if reply.epoch == self.core.epoch:
             follower.waiting_since = now
@@ -290,13 +310,15 @@ class JournalVoter:
         self._announce()
 
     def _announce(self) -> None:
-        """Tell the followers at once what lets them apply more."""
+        """Send an extra beat if the leader's commit or durable position has advanced, so that followers apply at once.
+        """
         core = self.core
         if core.leading is not None and (reached := (core.epoch, max(core.commit, core.durable))) > self._announced:
             self._announced = reached
             self._beat(None)
 
     def _beat(self, sent: float | None) -> None:
+        """Send both followers a beat. They reply only if it has a time `sent`, which they echo."""
         core = self.core
         beat = regions_pb2.JournalBeat(
             epoch=core.epoch, commit=core.commit, durable=core.durable, applied_by_all=self._log.trim_to, sent=sent
@@ -306,10 +328,12 @@ class JournalVoter:
             self._send(peer, regions_pb2.JournalMessage(beat=beat))
 
     def _handle_beat_reply(self, peer: int, reply: regions_pb2.JournalBeatReply, now: float) -> None:
+        """Record a follower's state, and restart replication to it if that has stalled."""
         follower = self._contact.followers[peer]
         if reply.follows:
             follower.confirmed_at, follower.applied = max(follower.confirmed_at, reply.sent), reply.applied
             follower.is_full = reply.is_full
+        # Stalled: Appends in flight are overdue, or none is in flight and the voter does not follow this leader.
         if now - follower.waiting_since > RESEND_TIMEOUT_S if follower.unacknowledged else not reply.follows:
             follower.unacknowledged.clear()
             self.core.sending.lane_broken(peer)
@@ -320,6 +344,7 @@ class JournalVoter:
     # --- as a follower ---
 
     def _answer_beat(self, message: regions_pb2.JournalMessage, now: float) -> None:
+        """Adopt the positions in the beat of the leader that this voter follows, and reply if the beat asks for it."""
         core, beat = self.core, message.beat
         if follows := core.follows(beat.epoch):
             self._contact.heard_at, self.lacks_room = now, beat.lacks_room
@@ -334,9 +359,10 @@ class JournalVoter:
             self._send(message.from_voter, regions_pb2.JournalMessage(beat_reply=reply), message.generation)
 
     def _infer_commit(self) -> None:
-        """The leader and this follower are a majority, so an entry of the leader's epoch that both hold is committed.
+        """Commit the entries that both the leader and this follower have flushed, without waiting for the leader.
 
-        This saves a round trip between regions.
+        The two are a majority, so an entry of the leader's epoch that both hold is committed. This saves a round trip
+        between regions.
         """
         core, (epoch, durable) = self.core, self._leader_durable
         position = min(durable, core.durable)

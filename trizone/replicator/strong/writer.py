@@ -1,9 +1,13 @@
-"""This region's writes and barriers of one journal.
+"""Carries this region's writes and barriers for a strong table through its journal, the log that all regions share.
 
-A write waits for earlier ones of its item. Then the item's partition evaluates it, the result is submitted, and the
-committed journal alone decides the outcome. Every submission becomes an entry, so it is also a barrier: once that is
-applied, the table has every write that any region had acknowledged before. Only after a barrier may a write end without
-a change, as by a failed condition, or with a conflict. So writes that do not overlap in time never conflict.
+A write waits for earlier ones of its item. Then the item's partition *evaluates* it: it computes the new row and the
+response, but stores nothing. The row goes to the journal's leader in a *submission*, with the *base*: the position that
+the table had applied before. The leader leaves out rows whose item was written after the base (`admission.py`), and the
+committed journal alone decides the outcome. A write that was left out starts again, or ends with a conflict.
+
+Every submission becomes an entry, so it is also a *barrier*: once that is applied, the table has every write that any
+region had acknowledged before. A consistent read waits for one. Only after a barrier may a write end without a change,
+as by a failed condition, or with a conflict. So writes that do not overlap in time never conflict.
 """
 
 from __future__ import annotations
@@ -33,6 +37,7 @@ from trizone.replicator.strong.voter import RESEND_TIMEOUT_S, SMALL_BATCH_BYTES
 ROUND_WRITES_MAX: Final = 200
 BATCH_BYTES: Final = 512 << 10
 SUBMITTED_BYTES_MAX: Final = 16 << 20
+"""No more writes are evaluated while submissions of this total size await their outcome."""
 STALE_RETRY_INTERVAL_S: Final = 0.02
 
 StrongAnswer: TypeAlias = Callable[[storage_pb2.ActionResult], None]
@@ -41,19 +46,17 @@ _BARRIER_PASSED: Final = storage_pb2.ActionResult(write=storage_pb2.WriteReply()
 
 @dataclass(slots=True, eq=False)
 class StrongCall:
-    """A router's write, or without a `key` its barrier. `answer` is None once it has been called.
-
-    `result` holds if the submitted row is admitted. `is_submitted`: such a row is under way.
-    """
+    """A router's request in progress: a write, or a barrier for a consistent read."""
 
     request: regions_pb2.StrongRequest
-    deadline: float
-    answer: StrongAnswer | None
-    key: bytes = b""
+    deadline: float  # boot time
+    answer: StrongAnswer | None  # None once it has been called
+    key: bytes = b""  # the item's row key; empty for a barrier
+    # The evaluation's response, which holds if the journal admits the row.
     result: storage_pb2.ActionResult = field(default_factory=storage_pb2.ActionResult)
-    is_admitted: bool = False
-    is_submitted: bool = False
-    passed_barrier: bool = False
+    is_admitted: bool = False  # by the throughput limits, so a further evaluation is not metered
+    is_submitted: bool = False  # its row is under way, and may be written
+    passed_barrier: bool = False  # a submission made after the call began has been applied
 
     @property
     def may_add_data(self) -> bool:
@@ -61,20 +64,24 @@ class StrongCall:
         return self.request.write.WhichOneof("action") in ("put", "update")
 
     def end(self, result: storage_pb2.ActionResult) -> None:
-        """Answer, unless that is done."""
+        """Send the result to the router, unless the call has been answered already."""
         answer, self.answer = self.answer, None
         if answer is not None:
             answer(result)
 
     def give_up(self, reason: str) -> None:
-        """Answer with an error that SDKs retry."""
+        """Answer with an error that SDKs retry. If the row is under way, the error says that it may be written."""
         cause = f"{reason}; try again"
         self.end(failed_action(may_repeat(cause) if self.is_submitted else unavailable(cause)))
 
 
 @dataclass(slots=True)
 class _Submission:
-    """`writes` has a call for each row. The others wait for the barrier."""
+    """A proposed entry with the calls that wait for it.
+
+    `writes` has the call of each row, in order. `barrier_waiters` has barriers, and writes that changed nothing when
+    they were evaluated.
+    """
 
     entry: regions_pb2.JournalEntry
     writes: list[StrongCall] = field(default_factory=list)
@@ -86,7 +93,10 @@ class _Submission:
 
 
 class JournalWriter:
-    """`submit` takes an entry to the leader, and may lose it."""
+    """Evaluates, submits and answers this region's calls for one journal.
+
+    `submit` sends an entry to the leader, and may lose it. `writes` and `conflicts` count outcomes, for the status.
+    """
 
     def __init__(
         self,
@@ -97,15 +107,15 @@ class JournalWriter:
     ) -> None:
         self.writes = self.conflicts = 0
         self._context, self._table, self._log, self._submit = context, table, log, submit
-        self._by_key: dict[bytes, deque[StrongCall]] = {}  # the first of each is under way
-        self._ready: deque[StrongCall] = deque()
-        self._barriers: list[StrongCall] = []
-        self._submitted: dict[int, _Submission] = {}
+        self._by_key: dict[bytes, deque[StrongCall]] = {}  # each item's writes; the first is under way
+        self._ready: deque[StrongCall] = deque()  # writes to evaluate
+        self._barriers: list[StrongCall] = []  # barriers that are not submitted yet
+        self._submitted: dict[int, _Submission] = {}  # by id, until applied or given up
         self._submitted_bytes = 0
         self._wakeup = asyncio.Event()
 
     def add(self, call: StrongCall) -> None:
-        """Start a call."""
+        """Start a call. A write queues behind the earlier writes of its item."""
         if call.request.HasField("write"):
             call.key, call.is_admitted = operation_of(call.request.write).key, call.request.unmetered
             queue = self._by_key.setdefault(call.key, deque())
@@ -118,14 +128,14 @@ class JournalWriter:
             self._barriers.append(call)
 
     def dissolve(self) -> None:
-        """Submit the journal's last entry, unless it is under way."""
+        """Submit the entry that ends the journal and leaves the table to this region, unless it is under way."""
         if not any(each.entry.ends for each in self._submitted.values()):
             submission = self._new_submission(0)
             submission.entry.ends = True
             self._send(submission)
 
     def resend(self, *, at_once: bool) -> None:
-        """Send the submissions again, or only those that are overdue."""
+        """Resend the uncommitted submissions that are overdue, or all of them with `at_once`."""
         now = self._context.clock.boottime()
         for submission in list(self._submitted.values()):
             if not submission.is_committed and (at_once or now - submission.sent_at >= submission.resend_timeout_s):
@@ -135,12 +145,13 @@ class JournalWriter:
                 self._submit(submission.entry)
 
     def committed(self, entry: regions_pb2.JournalEntry) -> None:
-        """An entry is committed, so its submission need not be sent again."""
+        """Note that an entry is committed, so that its submission is not sent again."""
         if (submission := self._submitted.get(entry.id)) is not None:
             submission.is_committed = True
 
     def applied(self, entry: regions_pb2.JournalEntry) -> None:
-        """An entry is applied. The first one of a submission decides its writes."""
+        """Finish or restart the calls of an entry that the table has applied. Only a submission's first entry counts.
+        """
         if (submission := self._pop_submission(entry.id)) is None:
             return
         lost, refused = set(entry.lost), {*entry.lost, *entry.expired}
@@ -175,7 +186,7 @@ class JournalWriter:
                     self._finish(call, _BARRIER_PASSED)
 
     def void(self) -> None:
-        """The journal has ended, so nothing that is under way will be written."""
+        """Note that the journal has ended, so that calls under way fail as certainly not written."""
         for submission in self._submitted.values():
             for call in submission.writes:
                 call.is_submitted = False
@@ -189,6 +200,7 @@ class JournalWriter:
                 await self._round()
 
     async def _round(self) -> None:
+        """Evaluate a batch of ready writes on their partitions, and submit the resulting rows."""
         context, table = self._context, self._context.newest(self._table)
         base = self._log.applied  # before the evaluation, which then sees at least this much
         groups = self._next_groups(table)
@@ -201,6 +213,7 @@ class JournalWriter:
                 for call in group:
                     self._finish(call, _evaluation_failure(result))
             else:
+                # The partition may have evaluated only the first ones.
                 self._ready += group[len(result.transact.results) :]
                 for call, each, row in zip(group, result.transact.results, result.transact.rows, strict=False):
                     self._handle_evaluation(call, each, row, submission)
@@ -213,7 +226,7 @@ class JournalWriter:
             await asyncio.sleep(STALE_RETRY_INTERVAL_S)
 
     def _next_groups(self, table: Table) -> list[list[StrongCall]]:
-        """The next writes by partition."""
+        """Take the next batch of ready writes, grouped by partition. Skips those given up, or whose table is gone."""
         groups: dict[int, list[StrongCall]] = {}
         topology, size = self._context.executor.topology, 0
         for _ in range(ROUND_WRITES_MAX):
@@ -230,6 +243,10 @@ class JournalWriter:
     def _handle_evaluation(
         self, call: StrongCall, result: storage_pb2.ActionResult, row: storage_pb2.RegionalRow, submission: _Submission
     ) -> None:
+        """Add an evaluated write to the submission, or finish it. A `row` without a key means that nothing changes.
+
+        Such a result may rest on a stale item, so it counts only after a barrier, unless the write was throttled.
+        """
         call.is_admitted = True
         if call.answer is None or result.failure.throttle or (call.passed_barrier and not row.key):
             self._finish(call, result)
@@ -257,6 +274,7 @@ class JournalWriter:
         self._submit(submission.entry)
 
     def _pop_submission(self, id_: int) -> _Submission | None:
+        """Stop tracking a submission and return it, if it is known. Wakes `run`, which may be waiting for room."""
         if (submission := self._submitted.pop(id_, None)) is not None:
             self._submitted_bytes -= submission.size
             self._wakeup.set()
@@ -278,6 +296,7 @@ class JournalWriter:
 
 
 def _evaluation(table: Table, group: list[StrongCall]) -> Call:
+    """Build the request that evaluates writes of one partition."""
     evaluate = storage_pb2.Evaluate(
         actions=[call.request.write for call in group], admitted=[call.is_admitted for call in group]
     )
@@ -285,7 +304,7 @@ def _evaluation(table: Table, group: list[StrongCall]) -> Call:
 
 
 def _evaluation_failure(result: storage_pb2.Reply | ApiError) -> storage_pb2.ActionResult:
-    """The result of a write whose evaluation has failed."""
+    """Return the result of a write whose evaluation failed. An evaluation stores nothing, so its outcome is known."""
     if not isinstance(result, ApiError):
         return storage_pb2.ActionResult(failure=result.failure)
     return failed_action(ApiError(result.type, result.message.removesuffix(OUTCOME_UNKNOWN).rstrip()))
