@@ -111,6 +111,7 @@ async def _check_count(context: JobContext, table: Table, expected: int | None) 
 
 async def _await_indexes(context: JobContext, table: Table) -> None:
     """Wait until each partition's writes have reached all of the table's global and vector indexes."""
+
     async def wait(partition: Partition) -> None:
         for index in table.derived_indexes:
             index_wait = storage_pb2.IndexWait(index_table=index.table, wait_ms=INDEX_WAIT_MS)

@@ -126,6 +126,7 @@ class Settling:
 
         An attempt that the ledger has not decided is recorded there as refused, and cancelled.
         """
+
         def is_news(row: Row) -> bool:
             before, watch.version = watch.version, row.version
             return before != row.version

@@ -81,8 +81,7 @@ class RegionApplier:
         self._requests = requests
 
     async def apply(self, request: regions_pb2.ApplyRequest) -> regions_pb2.ApplyReply:
-        """Apply the changes of one remote partition. The reply's `taken` is the position up to which they are durable.
-        """
+        """Apply the changes of one remote partition. The reply's `taken` is the position up to which they are stored."""
         return await self._with_retries(
             lambda: self._apply(request), lambda text: regions_pb2.ApplyReply(error_type="Passing", error=text)
         )
@@ -138,8 +137,7 @@ class RegionApplier:
 async def mend(
     requests: ApplyCaller, topology: Topology, table: Table, rows: Iterable[storage_pb2.RegionalRow], read_ms: int
 ) -> regions_pb2.MendReply:
-    """Write those of a comparison's rows that win, and count them. `read_ms` is when they were read. Raises ApiError.
-    """
+    """Write those of a comparison's rows that win, and count them. `read_ms` is their read time. Raises ApiError."""
     calls = [
         Call(table, group[0].key, storage_pb2.RegionalWrite(rows=group, read_ms=read_ms))
         for group in by_partition(topology, table, rows)

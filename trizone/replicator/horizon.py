@@ -56,8 +56,7 @@ class HorizonCatalog(Protocol):
         """The newest view."""
         ...
 
-    def global_tables(self) -> list[Table]:
-        ...
+    def global_tables(self) -> list[Table]: ...
 
 
 class Horizon:
@@ -104,8 +103,7 @@ class Horizon:
         )
 
     async def round(self) -> None:
-        """Collect the tombstones of every eventually consistent global table. One that fails waits for the next round.
-        """
+        """Collect the tombstones of every eventually consistent global table. A failed one waits for the next round."""
         for table in filter(is_global, self._catalog.global_tables()):
             try:
                 await self._collect(table)

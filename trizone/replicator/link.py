@@ -202,8 +202,7 @@ class Link:
                 await self._sleep(BLOCKED_RETRY_INTERVAL_S)
 
     async def _park_or_raise(self, reply: regions_pb2.ApplyReply) -> None:
-        """Handle a rejected batch: *park*, that is, wait for the region's clock to catch up, or else raise LinkError.
-        """
+        """Handle a rejected batch: *park*, that is, wait for the region's clock to catch up, or raise LinkError."""
         if reply.error_type != AHEAD:
             raise LinkError(reply.error)
         if not self.state.parked:

@@ -42,8 +42,7 @@ class Tombstones:
         self._ack_times: dict[tuple[int, str], list[float]] = {}
 
     async def receive(self, request: regions_pb2.TombstonesRequest) -> regions_pb2.TombstonesReply:
-        """Serve `Regions/Tombstones`: merge each into the local table of its name, and acknowledge those that succeed.
-        """
+        """Serve `Regions/Tombstones`: merge each into the local table of its name, and acknowledge each success."""
         reply = regions_pb2.TombstonesReply()
         await self._catalog.refresh()
         if request.to_region != self._region or not self._catalog.known:

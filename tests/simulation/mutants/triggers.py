@@ -186,7 +186,7 @@ def lanes_by_record_instead_of_item():
 def attempts_counted_wrongly():
     def forgetful(after):
         def changed(self, outcome, now_ms):
-            if self._parts[0].attempts and not self._parts[0].pause_s > 0.05:
+            if self._parts[0].attempts and not self.pause_s > 0.05:
                 self._parts[0].attempts = 0
             return after(self, outcome, now_ms)
 

@@ -103,9 +103,9 @@ def _exact_counts():
     """A new snapshot would hide it if the archive and the nodes counted differently."""
     reasons, distrust = [], BackupKeeper._reject_snapshot
 
-    async def noted(keeper, reading, reason):
+    async def noted(keeper, reading, backups, reason):
         reasons.append(f"a backup is distrusted: {reason}")
-        await distrust(keeper, reading, reason)
+        await distrust(keeper, reading, backups, reason)
 
     with patch.object(BackupKeeper, "_reject_snapshot", noted):
         yield reasons

@@ -29,7 +29,8 @@ RANGE_BYTES = 16 << 20
 PAGE_BYTES: Final = 256 << 10
 PAGE_ROWS = 500
 """A page ends at this many records or at `PAGE_BYTES`, whichever comes first."""
-_BEFORE, _AFTER = 2, 3
+_BEFORE: Final = 2
+_AFTER: Final = 3
 """The places of the stored item before and after a change in a `ChangeRow`, which is (key, time, before, after)."""
 
 _ChangesByKey: TypeAlias = dict[bytes, ChangeRow]

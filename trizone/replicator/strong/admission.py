@@ -53,8 +53,7 @@ class JournalAdmission:
         self._written[key] = (position, region)
 
     def _evict(self) -> None:
-        """Forget the oldest keys while over the memory limit. Submissions with a base before their writes then expire.
-        """
+        """Forget the oldest keys while over the memory limit. Submissions based before their writes then expire."""
         while self._bytes > KEY_BYTES_MAX:
             key, (self._known_after, _) = self._written.popitem(last=False)
             self._bytes -= len(key) + KEY_OVERHEAD

@@ -310,8 +310,7 @@ class JournalVoter:
         self._announce()
 
     def _announce(self) -> None:
-        """Send an extra beat if the leader's commit or durable position has advanced, so that followers apply at once.
-        """
+        """Send an extra beat if the leader's commit or durable position has advanced, so followers apply at once."""
         core = self.core
         if core.leading is not None and (reached := (core.epoch, max(core.commit, core.durable))) > self._announced:
             self._announced = reached

@@ -150,8 +150,7 @@ class JournalWriter:
             submission.is_committed = True
 
     def applied(self, entry: regions_pb2.JournalEntry) -> None:
-        """Finish or restart the calls of an entry that the table has applied. Only a submission's first entry counts.
-        """
+        """Finish or restart the calls of an entry that was applied. Only a submission's first entry counts."""
         if (submission := self._pop_submission(entry.id)) is None:
             return
         lost, refused = set(entry.lost), {*entry.lost, *entry.expired}
