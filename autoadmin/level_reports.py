@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from trizone.cluster.catalog.topology import Topology
-from trizone.dynamo.regions import readers_of
+from trizone.dynamo.regions import receiving_regions
 
 SETTLE_SECONDS = 10.0
 """How long a report counts, and how long a new leader collects reports before it raises a level. No list names all
@@ -44,7 +44,9 @@ class LevelReports:
     def allowed(self, topology: Topology, limit: int) -> tuple[int, int, list[str]]:
         """The required level, the feature level, and who keeps them below `limit`. Neither level falls."""
         processes = list(self._processes)
-        regions = {replica.region: 0 for record in topology.tables.values() for replica in readers_of(record.table)}
+        regions = {
+            replica.region: 0 for record in topology.tables.values() for replica in receiving_regions(record.table)
+        }
         if regions and not self._regions:
             processes.append(("the replicator", 0))
         regions.update(sorted(self._regions))  # a region's required level never falls, so its highest report counts

@@ -15,7 +15,7 @@ from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.node_witness import NodeWitness
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.cluster.catalog.convert import node_from_wire
-from trizone.cluster.clients.admin import RESUME_SECONDS
+from trizone.cluster.clients.admin import RESUME_WINDOW_S
 from trizone.cluster.net.transport import Stream, TransportError
 from trizone.cluster.runtime.tasks import Tasks, TurnLimit
 from trizone.cluster.wire import node_pb2
@@ -112,7 +112,7 @@ class NodeSessions:
         A rollback takes a restart, so a node's last update must be younger than this process.
         """
         at = report.catalog_epoch, report.catalog_version
-        resumes = report.resumes and self._control.now() - self._started_at > RESUME_SECONDS
+        resumes = report.resumes and self._control.now() - self._started_at > RESUME_WINDOW_S
         is_trusted = at == self._control.topology.at or (resumes and at <= self._control.inherited)
         return at if is_trusted else (0, 0)
 

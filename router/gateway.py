@@ -23,7 +23,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.monitoring import request_feed, usage_feed
 from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.requests.call import PartitionSplitError
-from trizone.cluster.requests.executor import REQUEST_TIME_MAX
+from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
 from trizone.cluster.security.sigv4 import Request, access_key
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation
@@ -103,7 +103,7 @@ class Gateway:
         self._about = (settings.console_url, settings.cluster_id) if settings else ("", "")
         self.slow_threshold_s = settings.slow_request_seconds if settings else 1.0
         self.slow_log = SlowLog(_log)
-        self._timeout_s = min(settings.retry_seconds, REQUEST_TIME_MAX) if settings else REQUEST_TIME_MAX
+        self._timeout_s = min(settings.retry_seconds, REQUEST_TIMEOUT_MAX_S) if settings else REQUEST_TIMEOUT_MAX_S
         self._id_prefix = _base32(context.random.bytes(16)).ljust(REQUEST_ID_LENGTH - len(str(FIRST_NUMBER)), "0")
         # The feeds of recent requests and of their usage. They are filled only while somebody polls them (`watched`).
         self.feed = request_feed.RequestFeed(self._id_prefix, self.clock)

@@ -16,7 +16,7 @@ from trizone.cluster.failures import error_of, failed_action
 from trizone.cluster.net.owner_stream import OwnerStream
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.call import Call
-from trizone.cluster.requests.executor import OUTSTANDING_MAX, REQUEST_TIME_MAX, Done
+from trizone.cluster.requests.executor import OUTSTANDING_MAX, REQUEST_TIMEOUT_MAX_S, Done
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
@@ -115,7 +115,7 @@ class JournalCalls:
             request = regions_pb2.StrongRequest(
                 id=next(self._ids), journal=call.table.journal.id, write=write, unmetered=unmetered, brief=call.brief
             )
-            deadline = self._clock.boottime() + min(self._settings.retry_seconds, REQUEST_TIME_MAX)
+            deadline = self._clock.boottime() + min(self._settings.retry_seconds, REQUEST_TIMEOUT_MAX_S)
             pending = self._pending[request.id] = _Pending(request, partial(self._remember, key, answer), deadline)
             self._transmit(pending)
             if request.id == 1:

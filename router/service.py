@@ -18,7 +18,7 @@ from trizone.cluster.net.advertise import advertised
 from trizone.cluster.net.listener import Listener, bind
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
-from trizone.cluster.requests.executor import REQUEST_TIME_MAX
+from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
 from trizone.cluster.runtime.clock import Clock, real_clock
 from trizone.cluster.runtime.image import IMITATES, PLAIN
 from trizone.cluster.runtime.imports import LazyMapping
@@ -171,7 +171,7 @@ class Router:
         # Where every request is signed by a user, a page can do nothing that its user may not.
         cross_origin = CrossOrigin([ANY] if settings.auth == "enforce" else settings.page_origins)
         self.replies = replies or UnsentReplies()
-        wait_seconds = WAIT_SHARE * min(settings.retry_seconds, REQUEST_TIME_MAX)
+        wait_seconds = WAIT_SHARE * min(settings.retry_seconds, REQUEST_TIMEOUT_MAX_S)
         self.queue = RequestQueue(
             cross_origin.guarding(watching_keys(self._gateway.handle) if watches_keys else self._gateway.handle),
             clock,

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Protocol
 
-from trizone.cluster.clients.admin import RESUME_SECONDS, AdminClient, Updates
+from trizone.cluster.clients.admin import RESUME_WINDOW_S, AdminClient, Updates
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.clock import Clock
@@ -113,7 +113,7 @@ class AdminSession:
                     report = self._reports.sign_of_life()
                 else:
                     report = self._reports.report(state.since(told))
-                report.resumes = told is None and began - self._updated_at < RESUME_SECONDS
+                report.resumes = told is None and began - self._updated_at < RESUME_WINDOW_S
                 told = state
                 report.supported_level = SUPPORTED_LEVEL
                 await stream.send(report.SerializeToString())

@@ -25,7 +25,7 @@ from trizone.storagenode.storage.integrity.crash_file import retire_crashing_sto
 from trizone.storagenode.storage.stop_files import LastStop
 from trizone.storagenode.storage.store import Stores
 
-FULL_PAUSE_SECONDS: Final = 1.0
+FULL_RETRY_INTERVAL_S: Final = 1.0
 """Between two tries to start on a full disk."""
 
 _log = logging.getLogger(__name__)
@@ -115,4 +115,4 @@ async def when_there_is_room(
             if not waited:
                 _log.error("the disk of %s is full (%s): the node starts once there is room", folder, error)
             waited = True
-        await asyncio.sleep(FULL_PAUSE_SECONDS)
+        await asyncio.sleep(FULL_RETRY_INTERVAL_S)

@@ -118,7 +118,7 @@ class Archiver:
             if needs.get(table) != before.get(table):
                 archiver.wake()
         await claim.check(within_s=IDLE_CHECK_S)
-        await claim.look_at_pins(IDLE_CHECK_S)
+        await claim.refresh_pins(IDLE_CHECK_S)
         await self._keep_catalog_and_pins(claim)
 
     async def _keep_catalog_and_pins(self, claim: FolderClaim) -> None:

@@ -188,7 +188,7 @@ class FolderClaim:
         await self._marker.run()
         await self.check()
 
-    async def look_at_pins(self, within_s: float = CHECK_INTERVAL_S) -> None:
+    async def refresh_pins(self, within_s: float = CHECK_INTERVAL_S) -> None:
         """Update `pins.holders`, the forks that still need this folder, unless that was done in the last `within_s`."""
         await self._pin_listing.run_unless_recent(within_s)
 

@@ -125,7 +125,7 @@ class Sweeper:
         writer, folder, named = self._writer, self._folder, _Named(in_use)
         await writer.claim.check(fresh=True)
         await self._retire_other_manifests()
-        await writer.claim.look_at_pins()
+        await writer.claim.refresh_pins()
         retired = await self._expire(needs)
         await self._add_backups(named, needs, {each.name for each in retired})
         named.unknown.update(await self._add_manifest(named.needed, writer.saved), needs.missing_from(writer.saved))

@@ -26,7 +26,7 @@ from trizone.cluster.features import SUPPORTED_LEVEL, Feature
 from trizone.cluster.key_range import KeyRange
 from trizone.dynamo.definition.field_rules import Scope, differ_in, values_in
 from trizone.dynamo.errors import limit_exceeded, resource_in_use, table_not_found, validation
-from trizone.dynamo.regions import readers_of
+from trizone.dynamo.regions import receiving_regions
 from trizone.dynamo.table import Index, Table
 
 TABLES_MAX = 2_500
@@ -348,7 +348,11 @@ def _merged(table: Table, wanted: Table, new: NewTables) -> tuple[Index, ...]:
 
 def _partial_schema(table: Table) -> list[object]:
     """Return what storage nodes need of the fields that are not in `Scope.SCHEMA` as a whole."""
-    return [table.stored_streams, [replica.number for replica in readers_of(table)], table.journal and table.journal.id]
+    return [
+        table.stored_streams,
+        [replica.number for replica in receiving_regions(table)],
+        table.journal and table.journal.id,
+    ]
 
 
 def _tables_of(table: Table) -> set[int]:

@@ -10,7 +10,7 @@ import msgspec
 from trizone.autoadmin.catalog.changes import CatalogChange
 from trizone.autoadmin.consensus.diagnosis import why_no_leader
 from trizone.autoadmin.consensus.founding import Join, MemberInfo, founding, join, next_change
-from trizone.autoadmin.consensus.member import CHECKS_PER_BEAT, FULL_PAUSE_SECONDS, AdminMember, Machine
+from trizone.autoadmin.consensus.member import CHECKS_PER_BEAT, FULL_RETRY_INTERVAL_S, AdminMember, Machine
 from trizone.autoadmin.consensus.peers import Peer
 from trizone.autoadmin.consensus.records import MemberRecord
 from trizone.autoadmin.consensus.state import StateError
@@ -87,7 +87,7 @@ class Gathering:
                 if not told:
                     _log.error("the state cannot be written (%s): this member takes part once it can be", error)
                 told = True
-                await asyncio.sleep(FULL_PAUSE_SECONDS)
+                await asyncio.sleep(FULL_RETRY_INTERVAL_S)
 
     def start(self) -> None:
         """Start discovery and heartbeats, which run until the member stops."""
@@ -175,7 +175,7 @@ class Gathering:
                             peer.beat(None)
             for beats in list(member.contact.follows.values()):
                 if beats.overdue(now - self._lateness.stalled(now)) and member.core is not None:
-                    member.perform(member.core.elections.stand(now))
+                    member.perform(member.core.elections.start_election(now))
 
     def _look_after(self, core: Replica, now: float) -> None:
         """The leader's checks at each heartbeat."""
@@ -185,7 +185,7 @@ class Gathering:
             member.hand_over()
         if now - self._installers_asked >= HELLO_SECONDS:
             self._installers_asked = now
-            member.perform(core.sending.ask_installing())
+            member.perform(core.sending.probe_installing())
         self._exchange(core, now)
 
     def _hangs(self, now: float) -> bool:

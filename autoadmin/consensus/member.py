@@ -45,7 +45,7 @@ from trizone.replication.messages import NORMAL, AppendReply, Entry, Message, Vo
 from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 
-FULL_PAUSE_SECONDS = 0.5
+FULL_RETRY_INTERVAL_S = 0.5
 """The pause between two attempts to write when the disk is full or broken."""
 SNAPSHOT_TIMEOUT_S = 10.0
 CHECKS_PER_BEAT = 3
@@ -198,7 +198,7 @@ class AdminMember:
         """Return the other voters that were heard within a lease's time, longest log first."""
         now = self.clock.boottime()
         reachable = {peer.replica for peer in self.peers if now - peer.heard_at < self.timing.lease}
-        successors = [replica for replica in core.elections.heirs if replica in reachable]
+        successors = [replica for replica in core.elections.successors if replica in reachable]
         return sorted(successors, key=lambda replica: -(core.match_of(replica) or 0))
 
     def start_work(self, work: Coroutine[Any, Any, None]) -> None:
@@ -224,7 +224,7 @@ class AdminMember:
             doubt_seconds=self._settings.roll_call_seconds if self.witness.roll_call.is_waiting else 0.0,
         )
         if is_sole_voter:
-            self.perform(self.core.elections.stand(now))
+            self.perform(self.core.elections.start_election(now))
         self._deadline_moved.set()
 
     def restored(self, catalog: Catalog | None) -> None:
@@ -243,7 +243,7 @@ class AdminMember:
         self._pending.fail(LeadershipLost() if self.peers else OSError(str(error)))
         self._machine.role_changed()
         while True:
-            await asyncio.sleep(FULL_PAUSE_SECONDS)
+            await asyncio.sleep(FULL_RETRY_INTERVAL_S)
             try:
                 stored = await self.log.load()
                 break

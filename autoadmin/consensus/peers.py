@@ -229,7 +229,7 @@ class Peer:
         return answer is not None
 
     def _has_more(self) -> bool:
-        return self._host.core is not None and self._host.core.has_for(self.replica)
+        return self._host.core is not None and self._host.core.has_append_for(self.replica)
 
     def _next(self) -> Append | None:
         core, peer = self._host.core, self.replica

@@ -65,7 +65,7 @@ class NodeSeen:
         whole.replicas.extend(self.replicas.values())
         return whole
 
-    def with_news(self, report: node_pb2.Report, now: float) -> NodeSeen:
+    def with_remote_progress(self, report: node_pb2.Report, now: float) -> NodeSeen:
         """Merge a partial report. The cost depends mostly on the number of changes."""
         new = {replica.partition: replica for replica in report.replicas}
         touched = {*new, *report.gone}
@@ -108,7 +108,7 @@ class View:
             known = NodeSeen(report, now, since=now if known is None else known.since)
         elif known is None:
             return self  # a delta to a report that this view lacks
-        seen = known.with_news(report, now)
+        seen = known.with_remote_progress(report, now)
         return self._with(node, seen, report, now)
 
     def _with(self, node: int, seen: NodeSeen, report: node_pb2.Report, now: float) -> View:

@@ -26,7 +26,7 @@ from trizone.router.tables.attachments import attachments_of, stream_label, stre
 
 RESOURCE_STATEMENTS_MAX = 4_096
 CACHED_ALLOWS_MAX = 4_096
-"""The size at which a user's cache of allowed requests, `Account.sure`, is cleared."""
+"""The size at which a user's cache of allowed requests, `Account.cached_allows`, is cleared."""
 _STREAM_ACTIONS = frozenset(
     f"dynamodb:{name}" for name in ("DescribeStream", "GetRecords", "GetShardIterator", "ListStreams")
 )
@@ -95,7 +95,7 @@ def is_cached(account: Account, operation: Operation, body: dict[str, Any], topo
     The cache knows only the user's policies, so it does not apply to a table that has a resource policy.
     """
     name = body.get("TableName")
-    if name is None or (operation.name, name, body.get("IndexName")) not in account.sure:
+    if name is None or (operation.name, name, body.get("IndexName")) not in account.cached_allows:
         return False
     table = topology.table_named(name)
     return table is not None and not table.resource_policy
@@ -107,9 +107,9 @@ def _cache_allow(account: Account, operation: Operation, body: dict[str, Any], a
         return
     statements, used_keys = account.applicable(accesses[0].action, accesses[0].resource)
     if statements and not used_keys and not any(each.deny for each in statements):
-        if len(account.sure) >= CACHED_ALLOWS_MAX:
-            account.sure.clear()
-        account.sure.add((operation.name, body["TableName"], body.get("IndexName")))
+        if len(account.cached_allows) >= CACHED_ALLOWS_MAX:
+            account.cached_allows.clear()
+        account.cached_allows.add((operation.name, body["TableName"], body.get("IndexName")))
 
 
 def _table_of(access: AccessRequest, topology: Topology, final: bool) -> Table | None:

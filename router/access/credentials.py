@@ -49,7 +49,7 @@ class Account:
     account_id: str
     arn: str = ""
     context: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    sure: set[tuple[str, str, str | None]] = field(default_factory=set)
+    cached_allows: set[tuple[str, str, str | None]] = field(default_factory=set)
     """A cache of operations on tables and indexes that are allowed unconditionally; see `check_access`."""
     _applicable: dict[tuple[str, str], Applicable] = field(default_factory=dict)
 

@@ -40,7 +40,7 @@ from trizone.router.plan import Plan, StalePlanError, Work, carry_out
 from trizone.router.streams.identifiers import expired_iterator
 from trizone.router.transactions.requests import canceled, cancellation_reason, throttle_failure
 
-COUNT_SECONDS: Final = 10.0
+COUNT_TIMEOUT_S: Final = 10.0
 """The timeout for the fault controller to count a hit."""
 _FAILURE_KINDS: Final = ("throttle", "unprocessed", "conflict", "write-conflict", "internal-error", "expired-iterator")
 
@@ -105,7 +105,7 @@ class FaultyRequest:
         if kinds not in self._hits:
             ids = [id_ for id_, fault in self._faults.items() if fault.kind in kinds]
             try:
-                counted = await self._agent.command(CountHit(ids, self._iterator_hash), COUNT_SECONDS) if ids else []
+                counted = await self._agent.command(CountHit(ids, self._iterator_hash), COUNT_TIMEOUT_S) if ids else []
             except FaultError:
                 counted = []  # the faults have ended with their controller
             self._hits[kinds] = counted[0].fault if counted else None

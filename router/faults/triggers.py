@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import CountHit, FaultState
 from trizone.cluster.faults.model import TRIGGER_KINDS, Fault, FaultError
-from trizone.router.faults.injection import COUNT_SECONDS
+from trizone.router.faults.injection import COUNT_TIMEOUT_S
 
 if TYPE_CHECKING:
     from trizone.cluster.consumer.ports import InjectedFaults
@@ -39,7 +39,7 @@ class BatchFaults:
         """The oldest matching fault that has batches left."""
         ids = [id_ for id_, fault in self._faults.items() if fault.kind == kind and fault.table in (None, table)]
         try:
-            counted = await self._agent.command(CountHit(ids), COUNT_SECONDS) if ids else []
+            counted = await self._agent.command(CountHit(ids), COUNT_TIMEOUT_S) if ids else []
         except FaultError:
             return None  # the faults have ended with their controller
         return counted[0].fault if counted else None

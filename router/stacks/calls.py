@@ -19,7 +19,7 @@ from trizone.dynamo.reasons import Reason
 from trizone.router.context import RequestContext
 from trizone.router.stacks.losses import TableLoss
 from trizone.router.stacks.model import StackResource
-from trizone.router.stacks.provider import Rehearse, Site, Step
+from trizone.router.stacks.provider import DryRun, Site, Step
 
 BUSY_S: Final = 600.0
 """How long one step waits for a busy table, index or replica."""
@@ -43,13 +43,13 @@ def _thread(name: str) -> ThreadPoolExecutor:
     return ThreadPoolExecutor(1, name)
 
 
-async def aside(work: Callable[[], _T]) -> _T:
+async def run_in_thread(work: Callable[[], _T]) -> _T:
     """Compute for a running operation on another thread, so that the router's clients are not stalled."""
     return await asyncio.get_running_loop().run_in_executor(_thread("stacks"), work)
 
 
 async def in_turn(work: Callable[[], _T]) -> _T:
-    """As `aside`, for a request's template. Running operations do not wait behind these. Raises ApiError."""
+    """As `run_in_thread`, for a request's template. Running operations do not wait behind these. Raises ApiError."""
     if not _places.acquire(blocking=False):
         raise ApiError("Throttling", "Rate exceeded: too many templates are waiting to be read.")
     try:
@@ -61,15 +61,15 @@ async def in_turn(work: Callable[[], _T]) -> _T:
 class StackCalls:
     """All methods raise ApiError. One with a status of 500 or more means that the outcome is unknown."""
 
-    def __init__(self, context: RequestContext, rehearse: Rehearse, stack_name: str) -> None:
-        self.context, self._rehearse, self._stack_name = context, rehearse, stack_name
+    def __init__(self, context: RequestContext, dry_run: DryRun, stack_name: str) -> None:
+        self.context, self._dry_run, self._stack_name = context, dry_run, stack_name
 
     def site(self, tags: Mapping[str, str] | None = None) -> Site:
         """The cluster as this router knows it now."""
         context = self.context
         has_kinesis = bool(context.settings and context.settings.kinesis_endpoint)
         place = (context.region, context.account_id, context.catalog.regions)
-        return Site(context.catalog.topology, *place, has_kinesis, self._rehearse, self._stack_name, tags or {})
+        return Site(context.catalog.topology, *place, has_kinesis, self._dry_run, self._stack_name, tags or {})
 
     async def confirm(self) -> None:
         """Get the newest catalog. In an old one, a table that exists could seem to be gone."""

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from trizone.router.scaling.names import derived_id
-from trizone.router.stacks.calls import aside
+from trizone.router.stacks.calls import run_in_thread
 from trizone.router.stacks.losses import losses_by_update
 from trizone.router.stacks.model import REVIEW, TABLE_TYPES, StackInput, StackPlan, StackResource
 from trizone.router.stacks.operation import StackOperation, StepFailedError, summary
@@ -80,7 +80,7 @@ class StackDeployment:
             await self._fail(summary("update" if error.resource.status[0] == "U" else "create", [error.resource]))
             return
         kept = {name: stack.resources[name] for name in template.resources}
-        stack.outputs = await aside(partial(outputs_of, template, values_of(kept, self._calls.site())))
+        stack.outputs = await run_in_thread(partial(outputs_of, template, values_of(kept, self._calls.site())))
         stack.resources = {name: each for name, each in stack.resources.items() if name not in kept} | kept
         stack.skipped, stack.imports = self._order.plan.skipped, template.imports
         if self._verb == "UPDATE":
@@ -114,7 +114,9 @@ class StackDeployment:
 
         async def make_decision() -> None:
             deployed = values_of(stack.resources, site)
-            decided.append(await aside(partial(decide, stack, order.template, logical_id, deployed, order.seed, site)))
+            decided.append(
+                await run_in_thread(partial(decide, stack, order.template, logical_id, deployed, order.seed, site))
+            )
 
         # `attempt` reports a failure on the record that it gets, here a copy, and returns no result: hence `decided`.
         subject = current or StackResource(logical_id, order.template.resources[logical_id].type, "", "", {})

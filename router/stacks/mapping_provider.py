@@ -53,7 +53,7 @@ class MappingProvider(Provider):
         return _arn(resource, site) if name == "EventSourceMappingArn" else super().attribute(resource, name, site)
 
     def check(self, resource: StackResource, site: Site) -> list[str]:
-        site.rehearse("lambda:CreateEventSourceMapping", resource.definition, None)
+        site.dry_run("lambda:CreateEventSourceMapping", resource.definition, None)
         return []
 
     def apply(self, resource: StackResource, site: Site) -> Requests:

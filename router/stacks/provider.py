@@ -12,7 +12,7 @@ from trizone.router.stacks.model import Definition, PropertyError, StackResource
 from trizone.router.stacks.table_requests import ApiCall
 from trizone.router.tables.table_description import table_arn
 
-Rehearse: TypeAlias = Callable[[str, dict[str, Any], Table | None], Table | None]
+DryRun: TypeAlias = Callable[[str, dict[str, Any], Table | None], Table | None]
 """Checks an operation's request without effect, and returns the table as it would be afterwards. Raises ApiError."""
 
 
@@ -24,7 +24,7 @@ class Site(NamedTuple):
     account_id: str
     regions: tuple[str, ...]
     has_kinesis: bool
-    rehearse: Rehearse
+    dry_run: DryRun
     stack_name: str
     tags: Mapping[str, str]
 
@@ -82,7 +82,7 @@ class Provider:
         """Raise what applying it would raise, as far as that is known now. Returns warnings."""
         for step in self.steps(resource, 0):
             for name, request in step(site):
-                site.rehearse(name, request, None)
+                site.dry_run(name, request, None)
         return []
 
     def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:

@@ -65,7 +65,7 @@ class TableProvider(Provider):
             site.check_region(region, definitions.WITNESSES)
         if name.startswith("arn:"):
             raise PropertyError("TableName must be a name, not an ARN.", "TableName")
-        new = site.rehearse("CreateTable", requests.create_request(name, wanted), None)
+        new = site.dry_run("CreateTable", requests.create_request(name, wanted), None)
         table = own_table(resource, site) or new
         if table is new and (other := site.topology.table_named(name)) is not None and other.status != "DELETING":
             raise _taken(name)
@@ -73,7 +73,7 @@ class TableProvider(Provider):
             assert table is not None
             idle = table.with_derived(replace(each, status="ACTIVE") for each in table.derived_indexes)
             for operation, request in step(_state(resource, table := idle, site)):
-                table = site.rehearse(operation, request, table)
+                table = site.dry_run(operation, request, table)
         return list(_warnings(resource, site))
 
     def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:

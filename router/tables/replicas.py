@@ -15,7 +15,7 @@ import msgspec
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.dynamo.definition.field_rules import Scope, differ_in
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
-from trizone.dynamo.regions import PRESENT, made_global, next_since, readers_of, replica_of, with_entry
+from trizone.dynamo.regions import PRESENT, made_global, next_since, receiving_regions, replica_of, with_entry
 from trizone.dynamo.scaling import with_inherited_targets
 from trizone.dynamo.table import Journal, RegionReplica, Table
 from trizone.router.tables import table_checks as checks
@@ -235,7 +235,7 @@ def describe_replicas(table: Table) -> dict[str, Any]:
         if replica.state == "CREATION_FAILED"
     ]
     # DynamoDB omits EVENTUAL, but both releases show it.
-    is_eventual = bool(readers_of(table) if table.ended_journal else found or failed)
+    is_eventual = bool(receiving_regions(table) if table.ended_journal else found or failed)
     members = {
         "Replicas": found + failed,
         "GlobalTableWitnesses": witnesses_of(table),

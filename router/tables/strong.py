@@ -34,7 +34,7 @@ def regions_in(body: Mapping[str, Any], member: str, action: str) -> list[str]:
     return [update[action]["RegionName"] for update in body.get(member) or () if update.get(action)]
 
 
-def is_founding(body: Mapping[str, Any]) -> bool:
+def creates_strong_table(body: Mapping[str, Any]) -> bool:
     """Whether UpdateTable is to make the table strongly consistent."""
     return body.get(MODE) == "STRONG"
 
@@ -44,16 +44,16 @@ def check_strong_request(body: Mapping[str, Any], region: str) -> None:
     updates, witnesses = body.get("ReplicaUpdates") or (), body.get(WITNESSES) or ()
     if not changes_in(body):
         return  # a mode or a witness alone counts as no change
-    if (witnesses or is_founding(body)) and changes_in(body) != {"ReplicaUpdates"}:
+    if (witnesses or creates_strong_table(body)) and changes_in(body) != {"ReplicaUpdates"}:
         raise validation("Requests that modify replicas or witnesses must not also modify other fields")
     if any(bool(each.get("Create")) == bool(each.get("Delete")) for each in witnesses):
         raise validation("Exactly one of Create and Delete must be specified in each GlobalTableWitnessUpdate.")
     new_replicas, new_witnesses = regions_in(body, "ReplicaUpdates", "Create"), regions_in(body, WITNESSES, "Create")
-    if new_witnesses and not is_founding(body):
+    if new_witnesses and not creates_strong_table(body):
         raise validation(f"{MODE} must be set as STRONG when {WITNESSES} parameter is present.")
     if body.get(MODE) and (not updates or len(new_replicas + new_witnesses) < len(updates) + len(witnesses)):
         raise validation(f"Only Replica Create actions are supported when {MODE} parameter is provided.")
-    if not is_founding(body):
+    if not creates_strong_table(body):
         return
     if region in new_witnesses:
         raise validation(
@@ -70,8 +70,8 @@ def with_regions(table: Table, body: Mapping[str, Any], context: RequestContext)
     """The table after UpdateTable's changes of replicas, witnesses and mode."""
     now, updates = context.clock.wall(), body.get("ReplicaUpdates") or []
     if body.get(MODE):
-        _check_no_replicas(table, is_strict=is_founding(body))
-    if is_founding(body):
+        _check_no_replicas(table, is_strict=creates_strong_table(body))
+    if creates_strong_table(body):
         return _founded(table, body, context)
     removed, witnesses = regions_in(body, "ReplicaUpdates", "Delete"), regions_in(body, WITNESSES, "Delete")
     if table.journal is not None and regions_in(body, "ReplicaUpdates", "Create"):

@@ -23,7 +23,7 @@ from collections.abc import Sequence
 import msgspec
 
 from trizone.cluster import ledger
-from trizone.cluster.ledger import ItemLocation, Row, ledger_call, row_in_the_way, row_of
+from trizone.cluster.ledger import ItemLocation, Row, conflicting_row, ledger_call, row_of
 from trizone.cluster.requests.call import Call, NodeOperation, PartitionSplitError
 from trizone.cluster.requests.writes import atomic_writes
 from trizone.cluster.settlement import finish
@@ -163,7 +163,7 @@ class Coordinator:
         The operation id keeps the executor's retries from counting twice.
         """
         operation_id = int.from_bytes(self._context.random.bytes(8), "big") or 1
-        return row_in_the_way(await self._executor.call(ledger_call(table, write, operation_id)))
+        return conflicting_row(await self._executor.call(ledger_call(table, write, operation_id)))
 
     async def _run_in_partition(self, part: Part[TransactionAction]) -> Done | Replayed:
         """Run a transaction of one part as a single atomic write, without intents. Raises ApiError."""
@@ -251,7 +251,7 @@ class Coordinator:
         row = (identity.transaction, attempt, identity.payload, self._items, sizes, self._now_ms())
         if await self._write_once(table, ledger.first_commit(*row)) is None:
             return None
-        return row_in_the_way(await self._executor.call(ledger_call(table, ledger.commit(*row))))
+        return conflicting_row(await self._executor.call(ledger_call(table, ledger.commit(*row))))
 
     async def _finish(self, attempt: bytes, items: Sequence[ItemLocation]) -> None:
         """Send the commit to every part, again after any error. Raises ApiError after `FINISH_TIMEOUT_S`."""

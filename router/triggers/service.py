@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from trizone.cluster.catalog.mappings import HOST_PATH, MAPPINGS
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.net.transport import Transport
-from trizone.cluster.requests.executor import REQUEST_TIME_MAX, Executor
+from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S, Executor
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.errors import unavailable
 from trizone.router.context import RequestContext
@@ -53,7 +53,7 @@ class RouterTriggers:
             context.catalog,
             context.clock,
             settings.cluster_id,
-            request_time=REQUEST_TIME_MAX,
+            request_time=REQUEST_TIMEOUT_MAX_S,
             silence=settings.silent_node_seconds,
             outstanding_max=OUTSTANDING_MAX,
         )

@@ -10,7 +10,7 @@ from weakref import WeakKeyDictionary
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import make_stamp
-from trizone.dynamo.regions import OWN, RETURNED, is_global, readers_of
+from trizone.dynamo.regions import OWN, RETURNED, is_global, receiving_regions
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.feeds.region_feed import RegionFeed
@@ -96,7 +96,7 @@ class Regions:
         assert table is not None
         numbers = None
         if not request.orphans:
-            present = {replica.number for replica in readers_of(table)}
+            present = {replica.number for replica in receiving_regions(table)}
             numbers = frozenset({OWN, RETURNED} | present)
         found, led.tombstones_through = reads.old_tombstones(
             hosted.store, led.tombstones_through, request.stamp, numbers

@@ -117,7 +117,9 @@ class Campaigns:
         admitted = self._find(self._window.admit(now))
         for hosted in admitted:
             _epoch, _leader, deadline = self._queued.pop(hosted.partition_id)
-            hosted.perform(hosted.replica.elections.stand(now) if deadline is None else hosted.replica.tick(now))
+            hosted.perform(
+                hosted.replica.elections.start_election(now) if deadline is None else hosted.replica.tick(now)
+            )
         if admitted and self._queued:
             return now  # some may not have needed their slots
         recheck = now + self._timing.beat if extension or self._queued else inf

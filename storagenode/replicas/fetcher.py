@@ -46,5 +46,5 @@ class EntryFetcher:
         link.fetched(hosted, hosted.replica.sending.fetched(fetch.peer, entries))
         if not (entries or trimmed):
             await asyncio.sleep(READ_AGAIN_SECONDS)  # nothing else may ever wake the follower's lane
-        if hosted.replica.has_for(fetch.peer):
+        if hosted.replica.has_append_for(fetch.peer):
             link.wake(hosted, fetch.peer)

@@ -23,9 +23,9 @@ class HandOvers:
         """Hand over to the replica that answered most recently. Returns its id, or 0 if there is none."""
         avoided = avoiding.union(hosted.replica.sending.installing_peers)
         heard = {
-            heir: self._peers.last_heard(hosted.node_of(heir))
-            for heir in hosted.replica.elections.heirs
-            if heir not in avoided
+            voter: self._peers.last_heard(hosted.node_of(voter))
+            for voter in hosted.replica.elections.successors
+            if voter not in avoided
         }
         others = [other for other in heard if other != hosted.replica.replica and heard[other] > NEVER]
         others.sort(
@@ -45,15 +45,15 @@ class HandOvers:
         replica, since = hosted.replica, self._clock.boottime() - heard_within
         if replica.role != "leader" or replica.handing_over or hosted.dropped:
             return
-        heirs = [heir for heir in replica.elections.heirs if heir != replica.replica]
+        successors = [voter for voter in replica.elections.successors if voter != replica.replica]
         unable = avoiding.union(
-            heir
-            for heir in heirs
-            if self._peers.lacks_state(hosted, heir) or self._peers.last_heard(hosted.node_of(heir)) < since
+            voter
+            for voter in successors
+            if self._peers.lacks_state(hosted, voter) or self._peers.last_heard(hosted.node_of(voter)) < since
         )
         if not self.to_any(hosted, unable):
-            for heir in heirs:
-                hosted.perform(replica.sending.not_followed(heir))
+            for voter in successors:
+                hosted.perform(replica.sending.not_followed(voter))
 
     def to(self, hosted: HostedReplica, to: int) -> None:
         """Hand over leadership to replica `to`."""

@@ -86,8 +86,8 @@ def _towards(voters: tuple[int, ...], membership: Membership, progress: CatchUpS
     """The next step toward these voters. One of them takes over as leader if it can."""
     if progress.leader not in voters:
         ready = [replica for replica in membership.full_voters if replica in voters and progress.is_ready(replica)]
-        if heirs := list(filter(progress.can_serve, ready)):
-            return TransferLeadership(max(heirs, key=progress.match_of))
+        if successors := list(filter(progress.can_serve, ready)):
+            return TransferLeadership(max(successors, key=progress.match_of))
     return Promote(voters)
 
 

@@ -267,7 +267,7 @@ class Replicas:
         if hard_state.epoch and _is_being_created(partition, topology):  # a recovered replica may have led already
             hosted.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
         elif founds and partition.preferred_leader in (0, place.replica):
-            hosted.perform(hosted.replica.elections.stand(self._context.clock.boottime()))
+            hosted.perform(hosted.replica.elections.start_election(self._context.clock.boottime()))
         self._events.role_changed(hosted)
         self._changed(partition.id)
 

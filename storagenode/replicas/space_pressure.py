@@ -94,7 +94,11 @@ class Pressure:
         if self._flusher.full and not quorum_has_room(replica.membership, able.__contains__):
             return []  # this node cannot record its vote, so nobody would win; it can still serve reads
         able.difference_update(replica.sending.installing_peers)
-        return [heir for heir in replica.elections.heirs if heir in able and not self._peers.lacks_state(hosted, heir)]
+        return [
+            voter
+            for voter in replica.elections.successors
+            if voter in able and not self._peers.lacks_state(hosted, voter)
+        ]
 
     def _hand_over(self) -> bool:
         """Start hand-overs until a window of them is under way; whether any is."""
@@ -107,10 +111,10 @@ class Pressure:
             if moving >= ELECTIONS_AT_ONCE or replica.handing_over:
                 continue
             least = replica.last_position - LAG_ENTRIES_MAX
-            if ready := [heir for heir in self._successors(hosted) if (replica.match_of(heir) or 0) >= least]:
+            if ready := [voter for voter in self._successors(hosted) if (replica.match_of(voter) or 0) >= least]:
                 self._hand_overs.to(hosted, ready[hosted.partition_id % len(ready)])
                 moving += 1
             elif not hosted.locked:  # without writes, no append would tell that a follower has its state again
-                for heir in filter(partial(self._peers.lacks_state, hosted), replica.elections.heirs):
-                    hosted.perform(replica.sending.not_followed(heir))
+                for voter in filter(partial(self._peers.lacks_state, hosted), replica.elections.successors):
+                    hosted.perform(replica.sending.not_followed(voter))
         return moving > 0

@@ -11,7 +11,7 @@ from functools import partial
 from itertools import chain
 from math import inf
 
-from trizone.cluster.requests.executor import REQUEST_TIME_MAX
+from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
 from trizone.cluster.requests.kinds import BY_TYPE, kind_of
 from trizone.cluster.requests.older_writes import requests_of
 from trizone.cluster.runtime.clock import Clock
@@ -71,8 +71,8 @@ class Dispatcher:
 
         A request is queued if it is background work, if the router is slow to read replies, if this message has used up
         its turn on the event loop, if it would overtake a queued request of its kind and partition, or if it is a write
-        whose replica has too much in flight. Requests that resolve a transaction (`kind.settles`) release locks, so
-        they never wait for room, expire or get cancelled.
+        whose replica has too much in flight. Requests that resolve a transaction (`kind.ends_transaction`) release
+        locks, so they never wait for room, expire or get cancelled.
         """
         find, now, queues, has_room = self._find, self._clock.boottime, connection.backlog.queues, self._writes.has_room
         turn_ends_at = connection.received_at + self._load.turn_seconds
@@ -91,7 +91,7 @@ class Dispatcher:
                 or connection.is_congested
                 or now() > turn_ends_at
                 or (queues and (request.partition, kind.field, False) in queues)
-                or not (kind.reads or kind.settles or has_room(hosted))
+                or not (kind.reads or kind.ends_transaction or has_room(hosted))
             ):
                 self._defer(responder, size // len(requests))
             elif self.handle(hosted, responder):
@@ -107,16 +107,18 @@ class Dispatcher:
         """Queue a request of `size` bytes in the backlog, or those of its calls that are still unanswered."""
         request = responder.request
         kind = kind_of(request)
-        seconds = inf if kind.settles else request.deadline_ms / 1000 or REQUEST_TIME_MAX  # older groups send 0
+        seconds = (
+            inf if kind.ends_transaction else request.deadline_ms / 1000 or REQUEST_TIMEOUT_MAX_S
+        )  # older groups send 0
         step, expire = partial(self._resume, responder), partial(responder.refuse, DEADLINE)
         responder.size = size or responder.size or request.ByteSize()
         deadline, size = responder.received_at + seconds, responder.size + REQUEST_BYTES
-        may_be_cancelled = not request.count and not kind.settles  # a group has the id of its first call
+        may_be_cancelled = not request.count and not kind.ends_transaction  # a group has the id of its first call
         is_bulk = kind.is_bulk(getattr(request, kind.field))
         queued = QueuedRequest(request.id, step, expire, deadline, size, may_be_cancelled, is_bulk)
         if kind.reads:
             queued.rank = request.request_id
-        elif not kind.settles:
+        elif not kind.ends_transaction:
             queued.may_run = partial(self._may_write, request.partition)
         responder.connection.backlog.add((request.partition, kind.field, is_bulk), queued)
 

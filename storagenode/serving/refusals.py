@@ -32,7 +32,7 @@ def plan_mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common
     if schema is None:
         return hosted.not_serving()
     # A prepared transaction finishes under any schema, because it was validated at prepare.
-    if request.schema_version != schema.schema_version and not kind_of(request).settles:
+    if request.schema_version != schema.schema_version and not kind_of(request).ends_transaction:
         return hosted.refusal(Refusal.SCHEMA_CHANGED, schema.schema_version)
     return None
 

@@ -129,7 +129,7 @@ class SnapshotKeeper:
 
     def _may_try(self, partition: int, now: float) -> bool:
         """Return whether the retry delay has passed. It is shorter if a follower waits or the log is nearly full."""
-        is_urgent = partition in self._wanted or self._trimmer.hurries()
+        is_urgent = partition in self._wanted or self._trimmer.is_urgent()
         sooner = RETRY_INTERVAL_S - URGENT_RETRY_INTERVAL_S if is_urgent else 0.0
         return self._retry_at.get(partition, now) - sooner <= now
 
@@ -156,9 +156,9 @@ class SnapshotKeeper:
             if not hosted.replica.sending.has_waiting_peers:
                 continue
             if hosted.replica.sending.installing_peers:
-                hosted.perform(hosted.replica.sending.ask_installing())
+                hosted.perform(hosted.replica.sending.probe_installing())
             if hosted.replica.membership.has_log_only:
-                hosted.perform(hosted.replica.sending.tell_held(now))
+                hosted.perform(hosted.replica.sending.send_trim_position(now))
 
 
 def _may_compact(hosted: HostedReplica) -> bool:

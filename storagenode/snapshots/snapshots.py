@@ -23,7 +23,7 @@ class Snapshots:
             parts.settings.snapshot_bytes_per_second,
             LoadDetector(parts.clock, lambda: parts.flusher.flushes),
         )
-        pace = Pace(rate, parts.clock, asyncio.sleep, self.trimmer.hurries, lambda: writing() or is_busy())
+        pace = Pace(rate, parts.clock, asyncio.sleep, self.trimmer.is_urgent, lambda: writing() or is_busy())
         self.copier = SnapshotCopier(parts, pace)
         self.keeper = SnapshotKeeper(parts, self.copier, self.trimmer)
         self.source = SnapshotSource(parts, self.copier, self.trimmer, self.keeper)

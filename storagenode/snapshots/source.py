@@ -140,7 +140,7 @@ class SnapshotSource:
 
     def _close_idle(self) -> None:
         now = self._time.now()
-        timeout_s = IDLE_FULL_SECONDS if self._trimmer.hurries() else IDLE_SECONDS
+        timeout_s = IDLE_FULL_SECONDS if self._trimmer.is_urgent() else IDLE_SECONDS
         for partition in [p for p, sending in self._sending.items() if now - sending.asked_at > timeout_s]:
             self._close(partition)
 

@@ -48,7 +48,7 @@ class LogTrimmer:
         self._release_log_replica_entries()
         self.trim()
 
-    def hurries(self) -> bool:
+    def is_urgent(self) -> bool:
         """Return whether the log is so large that snapshots and trimming take priority."""
         return self.fullness() > KEEP_FOR_LIVE
 

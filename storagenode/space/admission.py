@@ -14,7 +14,9 @@ from trizone.replication.membership import Membership
 def grows_data(request: storage_pb2.Request, schema: Table | None) -> bool:
     """False for deletes, and for what completes a transaction: without its ledger row, items would stay locked."""
     kind = kind_of(request)
-    return not kind.shrinks(getattr(request, kind.field)) and (schema is None or schema.internal != ledger.PURPOSE)
+    return not kind.needs_no_space(getattr(request, kind.field)) and (
+        schema is None or schema.internal != ledger.PURPOSE
+    )
 
 
 def quorum_has_room(membership: Membership, has_room: Callable[[int], bool]) -> bool:

@@ -30,7 +30,7 @@ class MemberCalls:
     async def poll(self, hosted: HostedReplica, plans: Mapping[int, SplitPlan]) -> dict[int, SplitReply]:
         """The replies by replica; those in `plans` are asked to prepare. The leader's own reply is current."""
         own = hosted.replica.replica
-        others = [voter for voter in hosted.replica.elections.heirs if voter != own]
+        others = [voter for voter in hosted.replica.elections.successors if voter != own]
         replies = await asyncio.gather(*(self._call(self._request(hosted, each, plans.get(each))) for each in others))
         local = self.local.answer(self._request(hosted, own, plans.get(own)))
         return {own: local, **dict(zip(others, replies, strict=True))}

@@ -62,19 +62,19 @@ class Items:
         mark, marked_at = self.marks.current(key)
         if mark is not None:
             return _refused(key, _MISSING, transaction_conflict(), marked_at)
-        old, resting_on = self.current(key)
+        old, depends_on = self.current(key)
         outcome = decide_write(operation, old, self.indexed)
         if isinstance(outcome, Changed):
             size = outcome.size
-            write = Write(key, capacity.write_units(old.size, size), (), old, outcome, size, resting_on)
+            write = Write(key, capacity.write_units(old.size, size), (), old, outcome, size, depends_on)
             if outcome.attributes:
                 _reply(write).attributes = outcome.attributes
             if self.indexed is not None:
                 self._add_indexes(write, outcome, brief)
         elif isinstance(outcome, Refused):
-            return _refused(key, old, outcome.error, resting_on)
+            return _refused(key, old, outcome.error, depends_on)
         else:
-            write = Write(key, capacity.write_units(old.size, 0), (), old, outcome, old.size, resting_on)
+            write = Write(key, capacity.write_units(old.size, 0), (), old, outcome, old.size, depends_on)
         if self.local_indexes is not None:
             if not self.collections.may_grow(key, write.growth):
                 return _refused(key, old, item_collection_too_large(), self.collections.rests_on(key))
@@ -180,10 +180,10 @@ class Items:
         return stored
 
 
-def _refused(key: bytes, old: OldItem, error: ApiError, resting_on: int) -> Write:
+def _refused(key: bytes, old: OldItem, error: ApiError, depends_on: int) -> Write:
     """Of the failures, DynamoDB charges only a failed condition."""
     units = capacity.write_units(old.size, 0) if error.type == CONDITION_FAILED else 0
-    return Write(key, units, (), old, Refused(error), old.size, resting_on, failure_of(error, old.size))
+    return Write(key, units, (), old, Refused(error), old.size, depends_on, failure_of(error, old.size))
 
 
 def _reply(write: Write) -> storage_pb2.WriteReply:

@@ -141,7 +141,9 @@ class Locking:
         if now < self._ask_at.setdefault(hosted, now + CHECK_SECONDS):
             return
         self._ask_at[hosted] = now + HAND_OVER_INTERVAL_S
-        behind = frozenset(heir for heir in replica.elections.heirs if replica.match_of(heir) != replica.last_position)
+        behind = frozenset(
+            voter for voter in replica.elections.successors if replica.match_of(voter) != replica.last_position
+        )
         self._hand_overs.to_intact(hosted, HAND_OVER_INTERVAL_S, behind)
 
     def _bound_deferred(self, locked: list[HostedReplica]) -> None:
@@ -164,7 +166,7 @@ class Locking:
         if (hosted := max(filter(self._may_fetch, growing), key=gain, default=None)) is not None:
             self._is_fetching = True
             # A snapshot of its own may exist up to its position.
-            hosted.replica.snapshots.want_state(hosted.partition.applied.position + 1)
+            hosted.replica.snapshots.request_repair(hosted.partition.applied.position + 1)
             hosted.touch()
             self._tasks.essential(self._fetch(hosted, hosted.replica.leader))
 
@@ -180,7 +182,7 @@ class Locking:
 
     async def _fetch(self, hosted: HostedReplica, source: int) -> None:
         await self._installer.mend(hosted, source)
-        hosted.replica.snapshots.want_no_state()
+        hosted.replica.snapshots.cancel_repair()
         hosted.touch()
         self._left_by_fetch[hosted] = _deferred_bytes(hosted)
         self._is_fetching = False

@@ -250,10 +250,12 @@ class Repairs:
         for source in sorted(peers, key=lambda each: each != replica.leader):
             if hosted.dropped:  # the log has forgotten it too
                 return False
-            replica.snapshots.want_state(max(hosted.health.covers, self._log.snapshot_position(hosted.partition_id)))
+            replica.snapshots.request_repair(
+                max(hosted.health.covers, self._log.snapshot_position(hosted.partition_id))
+            )
             hosted.touch()
             may_have_source |= await self._installer.mend(hosted, source)
-            replica.snapshots.want_no_state()  # a replica that waits for another's state takes no snapshots of its own
+            replica.snapshots.cancel_repair()  # a replica that waits for another's state takes no snapshots of its own
             hosted.touch()
             if not hosted.health.is_damaged:
                 return True

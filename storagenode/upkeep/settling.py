@@ -47,7 +47,7 @@ class _Watch:
     version: int = 0
 
 
-class Settling:
+class TransactionResolver:
     """Resolves abandoned transactions for all partitions that this node leads."""
 
     def __init__(self, parts: NodeParts, requests: RequestExecutor) -> None:

@@ -11,7 +11,7 @@ from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.scrub import Scrub
-from trizone.storagenode.upkeep.settling import Settling
+from trizone.storagenode.upkeep.settling import TransactionResolver
 from trizone.storagenode.upkeep.ttl import TimeToLive
 
 
@@ -21,7 +21,7 @@ class NodeUpkeep:
     def __init__(self, parts: NodeParts, snapshots: Snapshots, calls: Executor, received: Callable[[], int]) -> None:
         self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
         self.scrub = Scrub(parts, self.repairs, LoadDetector(parts.clock, received))
-        self.settling = Settling(parts, calls)
+        self.settling = TransactionResolver(parts, calls)
         self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval)
         self.locking = Locking(parts, snapshots.installer)
         self.loops = (self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run)

@@ -17,7 +17,7 @@ from trizone.dynamo.regions import (
     made_global,
     next_since,
     number_of,
-    readers_of,
+    receiving_regions,
     region_of,
     replica_of,
     with_entries,
@@ -85,7 +85,7 @@ def check_numbers(table: Table, ever: dict[int, str]) -> None:
     assert len(set(numbers)) == len(numbers)
     for replica in table.replicas:
         assert region_of(table, replica.number) == replica.region
-    assert all(replica.number >= FIRST_OTHER for replica in readers_of(table))
+    assert all(replica.number >= FIRST_OTHER for replica in receiving_regions(table))
 
 
 def test_tables_that_were_made_apart_have_only_the_name_in_common() -> None:
@@ -103,7 +103,7 @@ def test_a_region_that_comes_back_is_another_reader() -> None:
     table = with_entry(table, RegionReplica(WEST, 0, 2, "CREATING", EAST))
     before = replica_of(table, WEST)
     table = with_entry(table, RegionReplica(WEST, 0, 3, "DELETING", EAST))
-    assert readers_of(table) == ()
+    assert receiving_regions(table) == ()
     table = with_entry(table, RegionReplica(WEST, 0, 4, "CREATING", EAST))
     after = replica_of(table, WEST)
     assert before is not None
@@ -120,7 +120,7 @@ def test_a_joining_region_knows_all_others_and_begins_with_numbers_of_its_own() 
     assert entry is not None
     made = joined(msgspec.structs.replace(table, tags={"a": "b"}), WEST, entry)
     assert made.region == WEST
-    assert {replica.region for replica in readers_of(made)} == {EAST, SOUTH}
+    assert {replica.region for replica in receiving_regions(made)} == {EAST, SOUTH}
     assert made.tags == {}
     assert number_of(made, WEST) == 1, "its own writes that come back are not sent again"
     assert with_entries(table, made.replicas) == with_entries(table, table.replicas), "nothing new in it for the first"
@@ -138,7 +138,7 @@ def test_a_region_that_was_removed_and_added_again_unheard_begins_anew() -> None
     own = replica_of(heard, WEST)
     assert own is not None
     assert (own.state, own.since) == ("DELETING", 2)
-    assert readers_of(heard) == ()
+    assert receiving_regions(heard) == ()
     assert with_entries(heard, here.replicas) == heard
     newest = replica_of(with_entries(here, heard.replicas), WEST)
     assert newest is not None

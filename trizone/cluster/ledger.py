@@ -274,7 +274,7 @@ def row_of(body: bytes) -> Row | None:
     )
 
 
-def row_in_the_way(reply: storage_pb2.Reply) -> Row | None:
+def conflicting_row(reply: storage_pb2.Reply) -> Row | None:
     """The row that failed a write's condition; None if the write succeeded.
 
     Raises ApiError for any other failure, after which the write's outcome is unknown.

@@ -7,7 +7,7 @@ from typing import Protocol
 
 from trizone.cluster import ledger
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.ledger import ItemLocation, Row, ledger_call, row_in_the_way, row_of
+from trizone.cluster.ledger import ItemLocation, Row, conflicting_row, ledger_call, row_of
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
 from trizone.cluster.requests.partition_map import RoutingView
 from trizone.cluster.wire import storage_pb2
@@ -53,7 +53,7 @@ async def settle(
             return True
         if row is not None and row.alive == attempt and is_news(row):
             return None
-        if row_in_the_way(await caller.call(ledger_call(table, ledger.refuse(transaction, attempt, now_ms)))) is None:
+        if conflicting_row(await caller.call(ledger_call(table, ledger.refuse(transaction, attempt, now_ms)))) is None:
             return False
     raise internal("The transaction goes on changing")
 

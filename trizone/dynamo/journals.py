@@ -36,7 +36,7 @@ def in_state(table: Table, state: Literal["STARTING", "ACTIVE", "ENDING", "FORCE
     return replace(table, journal=replace(table.journal, state=state))
 
 
-def with_news(table: Table, heard: Collection[Journal]) -> Table:
+def with_remote_progress(table: Table, heard: Collection[Journal]) -> Table:
     """The table after the other regions have told their view of its journal."""
     journal = table.journal
     if journal is None or journal.state not in ("CREATING", "STARTING"):

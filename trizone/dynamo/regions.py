@@ -60,7 +60,7 @@ def replica_of(table: Table, region: str) -> RegionReplica | None:
     return next((replica for replica in table.replicas if replica.region == region), None)
 
 
-def readers_of(table: Table) -> tuple[RegionReplica, ...]:
+def receiving_regions(table: Table) -> tuple[RegionReplica, ...]:
     """The other regions that are to get this region's changes. With a journal, they get them from there."""
     own = replica_of(table, table.region)
     if own is None or own.state not in PRESENT or table.journal is not None:

@@ -83,14 +83,14 @@ def up(options: UpOptions, on_ready: Callable[[], None]) -> int:
         stack.callback(directory.unlock)
         holder = stack.enter_context(ports.hold(options.port, options.host))
         try:
-            cluster = found_or_founded(directory, options)
+            cluster = load_or_bootstrap(directory, options)
             launcher = Launcher(directory, cluster, options, holder)
         except OSError as error:
             raise CommandError(f"{directory} cannot be written to: {error.strerror}.") from None
         return asyncio.run(launcher.run(on_ready))
 
 
-def found_or_founded(directory: DataDirectory, options: UpOptions) -> ClusterFile:
+def load_or_bootstrap(directory: DataDirectory, options: UpOptions) -> ClusterFile:
     """Load the description of the directory's cluster, or bootstrap a new one, and save what the options change.
 
     An existing cluster can gain nodes and auto-admins, but not lose them or change its region: that raises

@@ -18,7 +18,7 @@ from pathlib import Path
 from trizone.errors import CommandError
 from trizone.launcher.composition import RegionPlan
 from trizone.launcher.greeting import announce_ready, regions_greeting
-from trizone.launcher.launcher import Launcher, found_or_founded
+from trizone.launcher.launcher import Launcher, load_or_bootstrap
 from trizone.launcher.options import UpOptions, check_options
 from trizone.launcher.supervisor import on_signals
 from trizone.local import ports
@@ -70,7 +70,7 @@ def _launcher(stack: ExitStack, path: Path, name: str, options: UpOptions, found
         options = replace(options, seed=None, stack=())
     if options.ephemeral:
         options = options.with_temporary_key(path / f"{name}.key")
-    return Launcher(directory, found_or_founded(directory, options), options, holder, plan_of(name, found))
+    return Launcher(directory, load_or_bootstrap(directory, options), options, holder, plan_of(name, found))
 
 
 def plan_of(name: str, found: dict[str, RegionPorts]) -> RegionPlan:

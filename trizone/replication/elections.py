@@ -26,12 +26,12 @@ class Elections:
         self._state = state
 
     @property
-    def heirs(self) -> tuple[int, ...]:
+    def successors(self) -> tuple[int, ...]:
         """The possible hand-over targets: the full voters, of both sets if the membership is joint."""
         state = self._state
         return tuple(voter for voter in state.membership.replicas() if not state.membership.is_log_only(voter))
 
-    def stand(self, now: float) -> Effects:
+    def start_election(self, now: float) -> Effects:
         """Start an election with a pre-vote, unless this replica leads or has a live leader.
 
         A log replica without an election deadline only sets one, so that a full replica can win first.
@@ -39,8 +39,8 @@ class Elections:
         state = self._state
         effects = EffectsBuilder()
         if state.leading is None and not state.hears_leader(now):
-            if state.log_only and state.stand_at is None:
-                state.stand_at = now + state.timing.election_max
+            if state.log_only and state.election_deadline is None:
+                state.election_deadline = now + state.timing.election_max
             else:
                 self.start_pre_vote(now, effects)
         return transitions.finish(state, effects)
@@ -63,7 +63,7 @@ class Elections:
         if state.follows(epoch):
             transitions.become_follower(state, 0, now, effects)
             timing = state.timing
-            state.stand_at = now + state.random.uniform(0.0, timing.election_max - timing.election_min)
+            state.election_deadline = now + state.random.uniform(0.0, timing.election_max - timing.election_min)
         return transitions.finish(state, effects)
 
     def check_quorum(self, now: float, extension: float = 0.0) -> Effects:
@@ -89,7 +89,7 @@ class Elections:
         state = self._state
         assert state.leading is not None, "only a leader hands over"
         assert to != state.replica, "hands over to another replica"
-        assert to in self.heirs, "hands over to a full voter"
+        assert to in self.successors, "hands over to a full voter"
         effects = EffectsBuilder()
         if not state.leading.successor:
             self._hand_over(state.leading, to, now, effects)
@@ -128,7 +128,7 @@ class Elections:
         if granted and not state.vote:
             state.vote = request.sender
             effects.save = HardState(state.epoch, state.vote)
-            state.stand_at = now + state.election_timeout()
+            state.election_deadline = now + state.election_timeout()
         left = self._lease_left(now) if granted else 0.0
         doubtful = granted and state.doubt.holds(now)
         effects.send_after_flush.append(
@@ -165,16 +165,16 @@ class Elections:
         """Start a pre-vote. The replica remains a follower, and its lease promises still hold."""
         state = self._state
         if not self.may_campaign():
-            state.ballot, state.stand_at = None, now + state.election_timeout()
+            state.ballot, state.election_deadline = None, now + state.election_timeout()
             return
         if now < state.yields_until:
-            state.stand_at = state.yields_until
+            state.election_deadline = state.yields_until
             return
         if state.role == "candidate":
             transitions.become_follower(state, 0, now, effects)
         state.ballot = Ballot(state.epoch + 1, pre=True)
         state.ballot.grant(state.replica, NEVER, state.doubt.holds(now))
-        state.stand_at = now + state.election_timeout()
+        state.election_deadline = now + state.election_timeout()
         if state.ballot.won(state.membership):
             self.campaign(now, effects, ordered=False)
         else:
@@ -192,7 +192,7 @@ class Elections:
         effects.save = HardState(state.epoch, state.vote)
         state.ballot = Ballot(state.epoch, ordered=ordered)
         state.ballot.grant(state.replica, serve_from(state.timing, left, now), state.doubt.holds(now))
-        state.stand_at = now + state.election_timeout()
+        state.election_deadline = now + state.election_timeout()
         if state.ballot.won(state.membership):
             self._become_leader(state.ballot, now, effects)
         else:
@@ -233,7 +233,7 @@ class Elections:
         state.yields_until = now + self._draw_yield_s()
         if is_campaigning:
             state.ballot = None
-            state.stand_at = state.yields_until
+            state.election_deadline = state.yields_until
 
     def _is_disruptive(self, request: VoteRequest, now: float) -> bool:
         """Return whether a non-voter, perhaps unaware of its removal, is campaigning against a live leader."""
@@ -254,7 +254,7 @@ class Elections:
 
     def _become_leader(self, ballot: Ballot, now: float, effects: EffectsBuilder) -> None:
         state = self._state
-        state.ballot, state.stand_at = None, None
+        state.ballot, state.election_deadline = None, None
         state.doubt.end()
         state.leading = Leadership(
             state.replica,

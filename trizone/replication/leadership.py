@@ -179,7 +179,7 @@ class Leadership:
             return None
         return None if own.next < self._log.memory_first else (other, others.match > own.match)
 
-    def has_for(self, peer: int) -> bool:
+    def has_append_for(self, peer: int) -> bool:
         """Return whether `append_for` has something to send or to fetch for this peer."""
         progress = self._progress.get(peer)
         if progress is None or progress.is_paused():
@@ -192,7 +192,7 @@ class Leadership:
         If the peer needs trimmed entries, this is an Append with `lowest` set. A peer that rejects it fetches a
         snapshot.
         """
-        if not self.has_for(peer):
+        if not self.has_append_for(peer):
             return None
         progress = self._progress[peer]
         if progress.next < self._log.first_position:

@@ -55,9 +55,9 @@ class Replica(State):
         effects = EffectsBuilder()
         if self.leading is not None:
             self.elections.tick_leader(self.leading, now, effects)
-        elif self.stand_at is not None and now >= self.stand_at:
+        elif self.election_deadline is not None and now >= self.election_deadline:
             if self.hears_leader(now):
-                self.ballot, self.stand_at = None, None
+                self.ballot, self.election_deadline = None, None
             else:
                 self.elections.start_pre_vote(now, effects)
         return transitions.finish(self, effects)

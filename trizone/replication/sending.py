@@ -29,7 +29,7 @@ class Sending:
 
     @property
     def has_waiting_peers(self) -> bool:
-        """On a leader, whether `ask_installing` or `tell_held` has any peer to contact."""
+        """On a leader, whether `probe_installing` or `send_trim_position` has any peer to contact."""
         state = self._state
         return state.leading is not None and state.leading.has_waiting_peers
 
@@ -65,7 +65,7 @@ class Sending:
             effects.wake_peers.append(peer)
         return transitions.finish(state, effects)
 
-    def ask_installing(self) -> Effects:
+    def probe_installing(self) -> Effects:
         """Probe the peers that needed a snapshot, in case they have installed one. Called periodically."""
         state = self._state
         effects = EffectsBuilder()
@@ -73,7 +73,7 @@ class Sending:
             transitions.wake(state, effects, state.leading.probe_installing())
         return transitions.finish(state, effects)
 
-    def tell_held(self, now: float) -> Effects:
+    def send_trim_position(self, now: float) -> Effects:
         """Send log replicas, which have no state, the position up to which they may trim. Called periodically."""
         state = self._state
         effects = EffectsBuilder()

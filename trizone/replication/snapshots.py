@@ -57,7 +57,7 @@ class SnapshotRules:
         transitions.trim_memory(state)
         return transitions.finish(state, effects)
 
-    def want_state(self, covers: int) -> None:
+    def request_repair(self, covers: int) -> None:
         """Request a snapshot that covers this position, for damage that local repair cannot fix.
 
         The replica keeps running while it waits.
@@ -65,8 +65,8 @@ class SnapshotRules:
         state = self._state
         state.snapshot_need.request_repair(max(covers, state.log.first_position - 1))
 
-    def want_no_state(self) -> None:
-        """Cancel `want_state`, because no peer can supply a snapshot now."""
+    def cancel_repair(self) -> None:
+        """Cancel `request_repair`, because no peer can supply a snapshot now."""
         state = self._state
         state.snapshot_need.cancel_repair()
 

@@ -100,7 +100,7 @@ class State:
         """The votes or pre-votes collected so far, while this replica campaigns."""
         self.leading: Leadership | None = None
         """The leader's state, while this replica leads."""
-        self.stand_at: float | None = now + self.election_timeout()
+        self.election_deadline: float | None = now + self.election_timeout()
         """The election deadline: when to start a pre-vote.
 
         None on a leader, and on a follower whose leader is monitored by the node's heartbeats.
@@ -175,9 +175,9 @@ class State:
         """Return the peer's match position on a leader; None on other replicas and for the leader itself."""
         return None if self.leading is None or peer == self.replica else self.leading.match_of(peer)
 
-    def has_for(self, peer: int) -> bool:
+    def has_append_for(self, peer: int) -> bool:
         """Return whether `Sending.append_for` has something for this peer."""
-        return self.leading is not None and self.leading.has_for(peer)
+        return self.leading is not None and self.leading.has_append_for(peer)
 
     def follows(self, epoch: int) -> bool:
         """Return whether it follows the leader of `epoch`. Only then does its node confirm that leader's lease."""
@@ -206,7 +206,7 @@ class State:
     def deadline(self) -> float | None:
         """Return when `tick` must next be called, or None while a leader is known and nothing is under way."""
         if self.leading is None:
-            return self.stand_at
+            return self.election_deadline
         if self.leading.old_leases_expired and not (self.leading.successor or self.leading.must_hand_over):
             return None
         wanted = [] if self.leading.old_leases_expired else [self.leading.serve_from]

@@ -21,7 +21,7 @@ def raise_epoch(state: State, epoch: int, now: float, effects: EffectsBuilder) -
     set_role(state, "follower", epoch, 0, now, effects)
     state.ballot, state.leading, state.vote = None, None, 0
     effects.save = HardState(epoch, 0)
-    state.stand_at = now + state.election_timeout()
+    state.election_deadline = now + state.election_timeout()
 
 
 def become_follower(state: State, leader: int, now: float, effects: EffectsBuilder) -> None:
@@ -33,7 +33,7 @@ def become_follower(state: State, leader: int, now: float, effects: EffectsBuild
         state.contact.changed(state.epoch, leader, False, now)
     state.ballot, state.leading = None, None
     state.followed_at = now
-    state.stand_at = None if leader else now + state.election_timeout()
+    state.election_deadline = None if leader else now + state.election_timeout()
 
 
 def set_role(state: State, role: Role, epoch: int, leader: int, now: float, effects: EffectsBuilder) -> None:
@@ -76,7 +76,7 @@ def membership_changed(state: State, effects: EffectsBuilder) -> None:
 def wake(state: State, effects: EffectsBuilder, peers: Sequence[int]) -> None:
     """Ask the shell to send to each of these peers that has something to receive."""
     if state.leading is not None:
-        effects.wake_peers += filter(state.leading.has_for, peers)
+        effects.wake_peers += filter(state.leading.has_append_for, peers)
 
 
 def advance_commit(state: State, effects: EffectsBuilder) -> None:

@@ -81,7 +81,7 @@ class RegionApplier:
         self._requests = requests
 
     async def apply(self, request: regions_pb2.ApplyRequest) -> regions_pb2.ApplyReply:
-        """Apply the changes of one remote partition. The reply's `taken` is the position up to which they are stored."""
+        """Apply the changes of one remote partition. The reply's `taken` says up to where they are durable."""
         return await self._with_retries(
             lambda: self._apply(request), lambda text: regions_pb2.ApplyReply(error_type="Passing", error=text)
         )

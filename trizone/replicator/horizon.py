@@ -25,7 +25,7 @@ from trizone.cluster.requests.call import Call
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.regions import is_global, readers_of, replica_of
+from trizone.dynamo.regions import is_global, receiving_regions, replica_of
 from trizone.dynamo.table import Table
 from trizone.replicator.apply import NotInRegionError, named_table
 from trizone.replicator.peers import PeerError, PeerRegions
@@ -124,7 +124,9 @@ class Horizon:
         while horizons and now - horizons[0][0] >= self._retention_s:
             stamp = max(stamp, horizons.popleft()[1])
         if stamp:
-            await self._drop_tombstones(table, stamp, orphans=not readers_of(table) or self._has_compared_equal(table))
+            await self._drop_tombstones(
+                table, stamp, orphans=not receiving_regions(table) or self._has_compared_equal(table)
+            )
 
     async def delivered(self, table: Table) -> int:
         """Return a recent stamp up to which every region has every write. Raises ApiError or PeerError."""
@@ -137,17 +139,17 @@ class Horizon:
         """Return the horizon: the minimum of all regions' settled stamps."""
         settled, _ = await self._settled_here(table, settle_ms)
         stamps = list(settled.values())
-        for replica in readers_of(table):
+        for replica in receiving_regions(table):
             stamps += await self._settled_there(table, replica.region, settle_ms)
         # Without other regions, no write can arrive. A stamp is a time in milliseconds above a counter of 16 bits.
-        return min(stamps, default=0) if readers_of(table) else settle_ms << 16
+        return min(stamps, default=0) if receiving_regions(table) else settle_ms << 16
 
     async def _settled_here(self, table: Table, settle_ms: int) -> tuple[dict[str, int], bool]:
         """Return this region's settled stamp for each other region, and whether the table has tombstones here."""
         settled: dict[str, int] = {}
         has_tombstones = False
         # A table that has lost all its other regions still says whether it holds tombstones.
-        regions = [(replica.region, replica.number) for replica in readers_of(table)] or [("", 0)]
+        regions = [(replica.region, replica.number) for replica in receiving_regions(table)] or [("", 0)]
         for region, number in regions:
             for partition in self._catalog.topology.partitions_of(table.id):
                 read = storage_pb2.ReadRegion(number=number, settle_ms=settle_ms)

@@ -36,7 +36,7 @@ from trizone.dynamo.regions import (
     is_same_table,
     joined,
     next_since,
-    readers_of,
+    receiving_regions,
     replica_of,
     with_entries,
     with_entry,
@@ -297,7 +297,7 @@ class RegionMembership:
 
     async def _request_join(self, table: Table, entry: RegionReplica) -> None:
         """Ask the entry's region to create its replica, and record CREATION_FAILED if it cannot. Raises PeerError."""
-        if entry not in readers_of(table) or self.tombstones.is_pending(table.name, entry.region):
+        if entry not in receiving_regions(table) or self.tombstones.is_pending(table.name, entry.region):
             return  # this table is being deleted, or the region still holds a replica of its predecessor
         if table.vector_indexes and self._catalog.region_levels[entry.region] < Feature.VECTOR_INDEXES:
             _log.error("table %s has no replica in %s, which is too old for vector indexes", table.name, entry.region)

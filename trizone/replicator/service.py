@@ -26,7 +26,7 @@ from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import ReplicatorSettings
 from trizone.cluster.wire import regions_pb2, storage_pb2
-from trizone.dynamo.regions import PRESENT, readers_of
+from trizone.dynamo.regions import PRESENT, receiving_regions
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.apply import RegionApplier
 from trizone.replicator.catalog import RegionCatalog
@@ -141,7 +141,7 @@ class Replicator:
 
     def update_links(self) -> None:
         """Start and stop links to match the catalog."""
-        wanted = wanted_links(self.catalog.global_tables(), self.topology, readers_of)
+        wanted = wanted_links(self.catalog.global_tables(), self.topology, receiving_regions)
         for key in [key for key in self._links if key not in wanted]:
             self._links.pop(key)[1].cancel()
         for key in sorted(wanted - self._links.keys()):
@@ -179,7 +179,7 @@ class Replicator:
     def _has_compared_equal(self, table: Table) -> bool:
         """Return whether every region was compared, and found equal, since the last change of membership."""
         changed_at = _membership_changed_at(table)
-        found = [self._comparisons.get((table.id, replica.region)) for replica in readers_of(table)]
+        found = [self._comparisons.get((table.id, replica.region)) for replica in receiving_regions(table)]
         return all(each is not None and each.membership_at == changed_at and each.is_equal for each in found)
 
     # --- scrub ---
@@ -190,7 +190,7 @@ class Replicator:
     async def _scrub(self) -> None:
         """Compare each active table with the regions for which a comparison is due, and repair the differences."""
         for table in self.catalog.global_tables():
-            for replica in readers_of(table):
+            for replica in receiving_regions(table):
                 if replica.state == "ACTIVE" and table.status == "ACTIVE" and self._is_due(table, replica):
                     await self._compare(table, replica.region)
 
@@ -276,7 +276,7 @@ class Replicator:
         if table.journal is not None:
             return regions_pb2.CompareReply(error=f"{table.name} has strong consistency, so there is nothing to mend")
         return regions_pb2.CompareReply(
-            comparisons=[await self._compare(table, replica.region) for replica in readers_of(table)]
+            comparisons=[await self._compare(table, replica.region) for replica in receiving_regions(table)]
         )
 
     # --- for metrics ---

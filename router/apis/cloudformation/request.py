@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.reasons import Reason
 from trizone.router.apis.cloudformation import names
+from trizone.router.apis.cloudformation.dry_run import dry_run
 from trizone.router.apis.cloudformation.protocol import decoded
-from trizone.router.apis.cloudformation.rehearsal import rehearse
 from trizone.router.context import RequestContext
 from trizone.router.stacks.calls import StackCalls, in_turn
 from trizone.router.stacks.losses import TableLoss, at_risk
@@ -47,7 +47,7 @@ class StackRequest:
 
     def __init__(self, body: Body, context: RequestContext) -> None:
         self.body, self.context, self.name = body, context, names.stack_name(body)
-        self.store, self.calls = StackStore(context), StackCalls(context, partial(rehearse, context), self.name)
+        self.store, self.calls = StackStore(context), StackCalls(context, partial(dry_run, context), self.name)
         self._token: str = body.get("ClientRequestToken") or body.get("ClientToken") or ""
 
     async def find(self) -> Stack | None:

@@ -23,7 +23,7 @@ from trizone.router.tables.encryption import changed_key
 from trizone.router.tables.index_updates import being_updated, check_updates, with_updated_indexes
 from trizone.router.tables.replicas import check_replica_updates, others, with_shared_changes
 from trizone.router.tables.stream_definitions import changed_streams
-from trizone.router.tables.strong import check_strong_request, is_founding, regions_in, with_regions
+from trizone.router.tables.strong import check_strong_request, creates_strong_table, regions_in, with_regions
 from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_checks import INVALID
 from trizone.router.tables.table_description import describe
@@ -44,7 +44,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         before: list[Table] = []
         if removed := regions_in(body, "ReplicaUpdates", "Delete"):
             await check_unprotected(body["TableName"], removed, context)
-        if is_founding(body):
+        if creates_strong_table(body):
             check_idle(table := await find_table(body["TableName"], context), "UPDATING")
             changed_table(table, body, context)  # its errors come first
             await check_empty(table, context)

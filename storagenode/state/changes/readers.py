@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from trizone.dynamo.regions import readers_of
+from trizone.dynamo.regions import receiving_regions
 from trizone.dynamo.table import Table
 from trizone.storagenode.state.changes import stream_ranges
 from trizone.storagenode.state.changes.stream_ranges import StreamRanges, load_ranges
@@ -70,7 +70,7 @@ class TableReader(NamedTuple):
 
 def table_readers(table: Table, cut_off: Collection[int] = ()) -> list[TableReader]:
     """Everything that follows the table's new changes, except the regions with the numbers `cut_off`."""
-    regions = [replica.number for replica in readers_of(table) if replica.number not in cut_off]
+    regions = [replica.number for replica in receiving_regions(table) if replica.number not in cut_off]
     return [
         *(TableReader(INDEX, str(index.table), index.table) for index in table.derived_indexes),
         *(TableReader(REGION, str(number), region_fill(number)) for number in regions),
@@ -185,7 +185,7 @@ class ChangeReaders:
 
         `first`: this is the partition's first schema.
         """
-        cut_off = self.cut_off & {replica.number for replica in readers_of(table)}
+        cut_off = self.cut_off & {replica.number for replica in receiving_regions(table)}
         readers = table_readers(table, cut_off)
         listed = _with_cursors(readers)
         positions = {each.name: self.positions.get(each.name, position) for each in listed}
@@ -248,7 +248,7 @@ def load_readers(store: StoreRows, table: Table | None) -> ChangeReaders:
     streams, span = load_ranges(store), ChangeSpan.of(load_lineage(store))
     if table is None or not (table_readers(table) or streams or any(span)):
         return NO_READERS
-    numbers = [replica.number for replica in readers_of(table)]
+    numbers = [replica.number for replica in receiving_regions(table)]
     cut_off = frozenset(number for number in numbers if store.meta(_CUT + b"%d" % number) is not None)
     listed = _with_cursors(table_readers(table, cut_off))
     positions = {each.name: _POSITION.unpack(_present(store.meta(_READER + each.name)))[0] for each in listed}

@@ -19,7 +19,7 @@ from trizone.storagenode.state.writes.evaluation import Changed
 def finish(items: Items, finishes: Sequence[storage_pb2.Finish], wall_ms: int, position: int) -> Propose | Answer:
     """Decide one cancel, or as many commits as fit into an entry: readers take the changes of an entry as a whole."""
     held: dict[bytes, Mark] = {}
-    resting_on = size = count = 0
+    depends_on = size = count = 0
     for each in finishes:
         count += 1
         for key in each.keys[:]:
@@ -28,12 +28,12 @@ def finish(items: Items, finishes: Sequence[storage_pb2.Finish], wall_ms: int, p
                 held[key] = mark
                 size += max(mark.old_size, mark.size)
             else:
-                resting_on = max(resting_on, since)
+                depends_on = max(depends_on, since)
         if size >= GROUP_BYTES_MAX:
             break
     reply, first = storage_pb2.TransactReply(), finishes[0]
     if not held:
-        return Answer(reply, resting_on, calls=count)
+        return Answer(reply, depends_on, calls=count)
     stamp = items.next_stamp(wall_ms)
     release(items, held, stamp, position, commit=first.commit)
     if count == 1:

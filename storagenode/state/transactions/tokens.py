@@ -78,11 +78,11 @@ class Tokens:
         """The reply to a repeat of a completed single-partition transaction."""
         if (found := self.find(transaction, now)) is None:
             return None
-        row, resting_on = found
+        row, depends_on = found
         reply = storage_pb2.TransactReply
         if row.payload == payload:
-            return Answer(reply(earlier=reply.SAME, sizes=row.sizes), resting_on)
-        return Answer(reply(earlier=reply.OTHER), resting_on)
+            return Answer(reply(earlier=reply.SAME, sizes=row.sizes), depends_on)
+        return Answer(reply(earlier=reply.OTHER), depends_on)
 
     def add(self, transaction: bytes, row: TokenRow, position: int) -> None:
         """The entry proposed at `position` does this transaction."""

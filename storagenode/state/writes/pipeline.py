@@ -152,7 +152,7 @@ class WriteRun:
         writes, failed = [], []
         for operation in call.writes:
             writes.append(write := self._items.evaluate(operation, self._brief))
-            if write.resting_on == self._position:  # this run has written the item; an entry changes it only once
+            if write.depends_on == self._position:  # this run has written the item; an entry changes it only once
                 return _END_RUN
             if type(write.outcome) is Refused:
                 failed.append(write)
@@ -220,7 +220,7 @@ class WriteRun:
         operation_id, write = self._calls[0].operation_id, self._writes[0]
         reply = write.result()
         if isinstance(reply, storage_pb2.Failure) or not self._rows:
-            self._dedup.unwritten.add(operation_id, answer := Answer(reply, write.resting_on), "", self._position, tag)
+            self._dedup.unwritten.add(operation_id, answer := Answer(reply, write.depends_on), "", self._position, tag)
             return answer
         tagged_id = tagged(operation_id, tag)
         self._dedup.proposed([operation_id, tagged_id], reply, self._position)
@@ -236,10 +236,10 @@ class WriteRun:
         needs_results = transaction is not None or any(write.detail is not None for write in writes)
         reply = reply_of_all(writes) if needs_results else reply_of_sizes(writes)
         if transaction is None and not self._rows:  # nothing to log; a transaction would still log its token
-            resting_on = resting_on_all(writes)
+            depends_on = resting_on_all(writes)
             for id_, tag, result in zip(ids, tags, map(Write.result, writes) if has_own_ids else [reply], strict=True):
-                self._dedup.unwritten.add(id_, Answer(result, resting_on), "", self._position, tag)
-            return Answer(reply, resting_on, calls=count)
+                self._dedup.unwritten.add(id_, Answer(result, depends_on), "", self._position, tag)
+            return Answer(reply, depends_on, calls=count)
         own_ids, shared_id = (ids, 0) if has_own_ids else ([], ids[0])
         command = WritesCommand(self._stamp, self._rows, reply.SerializeToString(), own_ids, shared_id)
         if transaction is not None:

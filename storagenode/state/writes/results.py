@@ -10,7 +10,7 @@ from trizone.storagenode.state.writes.metering import WriteCost
 
 
 class Write(WriteCost):
-    """A write's outcome on the item as it is after the entries up to `resting_on`.
+    """A write's outcome on the item as it is after the entries up to `depends_on`.
 
     `detail` is its result, unless the sizes say everything. `growth` is that of its item collection, in bytes.
     """
@@ -18,7 +18,7 @@ class Write(WriteCost):
     old: OldItem
     outcome: Outcome
     new_size: int
-    resting_on: int
+    depends_on: int
     detail: storage_pb2.WriteReply | storage_pb2.Failure | None = None
     growth: int = 0
 
@@ -60,4 +60,4 @@ def result_at(reply: storage_pb2.TransactReply, index: int) -> storage_pb2.Write
 
 def resting_on_all(writes: Sequence[Write]) -> int:
     """The last position that any of the results depends on."""
-    return max(each.resting_on for each in writes)
+    return max(each.depends_on for each in writes)

@@ -18,7 +18,7 @@ import msgspec
 
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.launcher.composition import ProcessSpec
-from trizone.launcher.launcher import Launcher, found_or_founded
+from trizone.launcher.launcher import Launcher, load_or_bootstrap
 from trizone.launcher.options import UpOptions
 from trizone.launcher.supervisor import Child
 from trizone.local import ports
@@ -48,7 +48,7 @@ def main() -> int:
     directory = DataDirectory(options.data)
     directory.lock()
     with ports.hold(options.port) as holder:
-        return asyncio.run(TunedLauncher(directory, found_or_founded(directory, options), options, holder).run())
+        return asyncio.run(TunedLauncher(directory, load_or_bootstrap(directory, options), options, holder).run())
 
 
 if __name__ == "__main__":

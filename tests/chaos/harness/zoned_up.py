@@ -22,7 +22,7 @@ import msgspec
 from tests.chaos.harness.zones import RUN
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, Settings, StorageNodeSettings
 from trizone.launcher.composition import ProcessSpec
-from trizone.launcher.launcher import Launcher, found_or_founded
+from trizone.launcher.launcher import Launcher, load_or_bootstrap
 from trizone.launcher.options import UpOptions
 from trizone.launcher.supervisor import Child, Command
 from trizone.local import ports
@@ -111,7 +111,7 @@ def main() -> int:
     directory = DataDirectory(options.data)
     directory.lock()
     with ports.hold(options.port) as holder:
-        launcher = ZonedLauncher(directory, found_or_founded(directory, options), options, holder)
+        launcher = ZonedLauncher(directory, load_or_bootstrap(directory, options), options, holder)
         return asyncio.run(launcher.run())
 
 

@@ -10,7 +10,7 @@ from tests.support.launching import eventually, finished, running
 from trizone.__main__ import main
 from trizone.errors import CommandError
 from trizone.launcher.greeting import Started, greeting
-from trizone.launcher.launcher import found_or_founded
+from trizone.launcher.launcher import load_or_bootstrap
 from trizone.launcher.options import UpOptions
 from trizone.local.data_directory import REGIONS_FILE, DataDirectory
 
@@ -24,7 +24,7 @@ def home(tmp_path, monkeypatch):
 
 def found(data, **options):
     data.mkdir(parents=True, exist_ok=True)
-    return found_or_founded(DataDirectory(data), UpOptions(data, **options))
+    return load_or_bootstrap(DataDirectory(data), UpOptions(data, **options))
 
 
 def test_a_cluster_keeps_its_key_and_never_gets_another(tmp_path):

@@ -8,7 +8,7 @@ import pytest
 
 from tests.property.worlds.regions import STEPS, RegionWorld, world
 from trizone.dynamo.codec import make_stamp
-from trizone.dynamo.regions import Version, readers_of
+from trizone.dynamo.regions import Version, receiving_regions
 from trizone.storagenode.state import regional
 from trizone.storagenode.state.changes import regional_reads
 from trizone.storagenode.state.items import Items
@@ -35,7 +35,7 @@ def tombstones_go_one_way(patch: pytest.MonkeyPatch) -> None:
         leader = self.regions[name]
         return min(
             regional_reads.state_of(leader.store, leader.partition.readers, replica.number).settled
-            for replica in readers_of(self.tables[name])
+            for replica in receiving_regions(self.tables[name])
         )
 
     patch.setattr(RegionWorld, "horizon", one_way)

@@ -15,7 +15,7 @@ from tests.support.samples.regional import EAST, SOUTH, WEST, append, global_tab
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.codec import make_stamp
-from trizone.dynamo.regions import Version, readers_of, region_of, replica_of
+from trizone.dynamo.regions import Version, receiving_regions, region_of, replica_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import dump
 from trizone.storagenode.state.changes import regional_reads as reads
@@ -112,7 +112,7 @@ class RegionWorld:
         """A replicator reads behind what it knows to be taken, or behind the cursor if it is new, and sends."""
         name = self.random.choice(self.names)
         leader, table = self.regions[name], self.tables[name]
-        replica = self.random.choice(readers_of(table))
+        replica = self.random.choice(receiving_regions(table))
         cursor = leader.partition.readers.positions[region_reader(replica.number)]
         after = max(cursor, self.taken.get((name, replica.region), 0))
         if self.random.random() < 0.2:
@@ -156,7 +156,7 @@ class RegionWorld:
     def _note(self, source: str, to: str) -> None:
         """The leader learns how far the region has come; change rows that all have passed go."""
         leader = self.regions[source]
-        number = next(each.number for each in readers_of(self.tables[source]) if each.region == to)
+        number = next(each.number for each in receiving_regions(self.tables[source]) if each.region == to)
         if self.random.random() < 0.5:
             append(leader, encode_read({region_reader(number): self.taken[source, to]}))
 
@@ -198,7 +198,7 @@ class RegionWorld:
         return min(
             reads.state_of(self.regions[name].store, self.regions[name].partition.readers, replica.number).settled
             for name in self.names
-            for replica in readers_of(self.tables[name])
+            for replica in receiving_regions(self.tables[name])
         )
 
     def settle(self) -> None:
@@ -206,7 +206,7 @@ class RegionWorld:
         for _ in range(400):
             before = [self.rows(name) for name in self.names]
             for name in self.names:
-                for replica in readers_of(self.tables[name]):
+                for replica in receiving_regions(self.tables[name]):
                     way = (name, replica.region)
                     after = self.taken.get(way, 0)
                     after = max(after, self.regions[name].partition.readers.positions[region_reader(replica.number)])

@@ -126,11 +126,11 @@ class Node:
         for peer, beats in self.follows.items():
             if PARTITION in beats.overdue(self.now):
                 assert peer != self.number
-                member.perform(member.replica.elections.stand(self.now))
+                member.perform(member.replica.elections.start_election(self.now))
         self.send_beats()
         if world.random.random() < 0.3:
-            member.perform(member.replica.sending.ask_installing())
-            member.perform(member.replica.sending.tell_held(self.now))
+            member.perform(member.replica.sending.probe_installing())
+            member.perform(member.replica.sending.send_trim_position(self.now))
         if world.trims and world.random.random() < 0.5:
             self.trim()
         self.later(world.timing.beat / self.rate, self.beat)
@@ -180,10 +180,10 @@ class Node:
             self.crash(machine=False)
             self.start()
 
-    def stand(self) -> None:
+    def start_election(self) -> None:
         """Stands out of turn."""
         member = self.alive()
-        member.perform(member.replica.elections.stand(self.now))
+        member.perform(member.replica.elections.start_election(self.now))
 
     def send_beats(self) -> None:
         """One beat to each peer."""
@@ -247,7 +247,7 @@ class Node:
         """Fills free lanes."""
         member = self.alive()
         for peer in [each.replica for each in member.replica.membership.members]:
-            if peer not in self.lane_busy and member.replica.has_for(peer):
+            if peer not in self.lane_busy and member.replica.has_append_for(peer):
                 append = member.append_for(peer, self.world.random.choice((1, 200, 1 << 20)))
                 if append is not None:
                     token = self.lane_busy[peer] = next(self.world.ties)
@@ -401,7 +401,7 @@ class World:
             node.frozen_until = self.time + length
         elif fault in AT_LEADERS and node.member is not None and node.member.replica.role == "leader":
             to = self.random.choice(
-                [heir for heir in node.member.replica.elections.heirs if heir != node.replica] or [0]
+                [voter for voter in node.member.replica.elections.successors if voter != node.replica] or [0]
             )
             if to and self.random.random() < 0.7:
                 self.cut[self.places[to], node.number] = self.time + length
@@ -413,7 +413,7 @@ class World:
 
     def _hand_over(self, node: Node, to: int) -> None:
         member = node.alive()
-        if member.replica.role == "leader" and to in member.replica.elections.heirs:
+        if member.replica.role == "leader" and to in member.replica.elections.successors:
             member.perform(member.replica.elections.hand_over(to, node.now))
 
     def _rumour(self, candidate: int) -> None:
@@ -421,7 +421,7 @@ class World:
         for node in self.nodes.values():
             if node.member is not None and node.member.replica.role == "follower":
                 node.later(0.0, node.hear_rumour)
-        self.after(0.001, lambda: self.nodes[candidate].later(0.0, self.nodes[candidate].stand))
+        self.after(0.001, lambda: self.nodes[candidate].later(0.0, self.nodes[candidate].start_election))
 
     def _leading_nodes(self) -> list[Node]:
         return [node for node in self.nodes.values() if node.member and node.member.replica.role == "leader"]

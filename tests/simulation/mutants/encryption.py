@@ -148,7 +148,7 @@ def locked_replica_has_no_marks():
     handle = Dispatcher.handle
 
     def heedless(dispatcher, hosted, responder):
-        if hosted.locked and kind_of(responder.request).settles:
+        if hosted.locked and kind_of(responder.request).ends_transaction:
             responder.write(storage_pb2.TransactReply())
             return False
         return handle(dispatcher, hosted, responder)

@@ -541,9 +541,9 @@ async def test_a_replica_that_repairs_itself_while_a_download_starts_keeps_its_s
     member.process.call(partial(hosted.events.damaged, hosted, Damage.STORE, "a row is lost"))
     assert await made.cluster.until(installer._copier.bulk.locked, 1, step=0.0001)
     assert hosted.health.is_damaged
-    hosted.replica.snapshots.want_state(offered.position)
+    hosted.replica.snapshots.request_repair(offered.position)
     download = await installer._begin(hosted, encode_manifest(offered), None)
-    hosted.replica.snapshots.want_no_state()
+    hosted.replica.snapshots.cancel_repair()
     assert await made.cluster.until(lambda: not hosted.health.is_damaged, 1)
     assert member.disk.exists(own)
     assert download is None

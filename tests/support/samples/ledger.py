@@ -44,7 +44,7 @@ class LedgerPartition:
             self._apply(decision.payload)
         elif isinstance(decision, Answer) and isinstance(decision.reply, storage_pb2.Failure):
             reply.failure.CopyFrom(decision.reply)
-        return ledger.row_in_the_way(reply)
+        return ledger.conflicting_row(reply)
 
     def row(self) -> Row | None:
         return ledger.row_of(self._partition.get(ledger.look(ONE)).item)

@@ -118,7 +118,7 @@ def test_participants_are_told_by_partition() -> None:
 def test_a_write_that_was_done_before_and_is_not_told_of_any_longer_is_not_taken_for_refused() -> None:
     reply = storage_pb2.Reply(failure=storage_pb2.Failure(type="InternalServerError", message="done before"))
     with pytest.raises(ApiError, match="done before"):
-        ledger.row_in_the_way(reply)
+        ledger.conflicting_row(reply)
 
 
 OTHER = identity("other payload")

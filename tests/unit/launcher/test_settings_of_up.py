@@ -9,7 +9,7 @@ import pytest
 from trizone.cluster.settings import RouterSettings, StorageNodeSettings
 from trizone.errors import CommandError
 from trizone.launcher.composition import ProcessSpec, with_settings
-from trizone.launcher.launcher import Launcher, found_or_founded
+from trizone.launcher.launcher import Launcher, load_or_bootstrap
 from trizone.launcher.options import UpOptions
 from trizone.local.data_directory import DataDirectory, ProcessRecord
 
@@ -57,7 +57,7 @@ def test_faults_are_allowed_by_default_only_on_loopback(tmp_path, host, settings
     unbound = SimpleNamespace(getsockname=lambda: (host, 8000))
     directory.lock()
     try:
-        launcher = Launcher(directory, found_or_founded(directory, options), options, unbound)
+        launcher = Launcher(directory, load_or_bootstrap(directory, options), options, unbound)
     finally:
         directory.unlock()
     assert {member.settings.faults for member in launcher._members} == {faults}

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from trizone.errors import CommandError
-from trizone.launcher.launcher import found_or_founded
+from trizone.launcher.launcher import load_or_bootstrap
 from trizone.launcher.options import UpOptions
 from trizone.local.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile
 
@@ -46,9 +46,9 @@ def test_a_path_that_is_a_file(tmp_path: Path) -> None:
 
 
 def test_the_first_start_founds_and_later_ones_find(directory: DataDirectory) -> None:
-    founded = found_or_founded(directory, UpOptions(directory.path, region="eu-central-1"))
+    founded = load_or_bootstrap(directory, UpOptions(directory.path, region="eu-central-1"))
     assert founded.zones == ["eu-central-1a", "eu-central-1b", "eu-central-1c"]
-    assert found_or_founded(directory, UpOptions(directory.path)) == founded
+    assert load_or_bootstrap(directory, UpOptions(directory.path)) == founded
 
 
 def test_each_cluster_has_an_id_of_its_own(tmp_path: Path) -> None:
@@ -56,27 +56,27 @@ def test_each_cluster_has_an_id_of_its_own(tmp_path: Path) -> None:
     for name in ("one", "two"):
         directory = DataDirectory(tmp_path / name)
         directory.lock()
-        ids.add(found_or_founded(directory, UpOptions(directory.path)).cluster_id)
+        ids.add(load_or_bootstrap(directory, UpOptions(directory.path)).cluster_id)
     assert len(ids) == 2
 
 
 def test_a_cluster_grows_but_neither_shrinks_nor_moves(directory: DataDirectory) -> None:
-    first = found_or_founded(directory, UpOptions(directory.path))
-    grown = found_or_founded(directory, UpOptions(directory.path, nodes_per_zone=2))
+    first = load_or_bootstrap(directory, UpOptions(directory.path))
+    grown = load_or_bootstrap(directory, UpOptions(directory.path, nodes_per_zone=2))
     assert (grown.nodes_per_zone, grown.cluster_id) == (2, first.cluster_id)
     with pytest.raises(CommandError, match="taken away"):
-        found_or_founded(directory, UpOptions(directory.path, nodes_per_zone=1))
+        load_or_bootstrap(directory, UpOptions(directory.path, nodes_per_zone=1))
     with pytest.raises(CommandError, match="region"):
-        found_or_founded(directory, UpOptions(directory.path, region="mars-1"))
-    assert found_or_founded(directory, UpOptions(directory.path)) == grown
+        load_or_bootstrap(directory, UpOptions(directory.path, region="mars-1"))
+    assert load_or_bootstrap(directory, UpOptions(directory.path)) == grown
 
 
 def test_auto_admin_grows_from_one_member_to_three_and_not_back(directory: DataDirectory) -> None:
-    assert found_or_founded(directory, UpOptions(directory.path)).auto_admins == 1
-    assert found_or_founded(directory, UpOptions(directory.path, auto_admins=3)).auto_admins == 3
-    assert found_or_founded(directory, UpOptions(directory.path)).auto_admins == 3
+    assert load_or_bootstrap(directory, UpOptions(directory.path)).auto_admins == 1
+    assert load_or_bootstrap(directory, UpOptions(directory.path, auto_admins=3)).auto_admins == 3
+    assert load_or_bootstrap(directory, UpOptions(directory.path)).auto_admins == 3
     with pytest.raises(CommandError, match="has 3 auto-admins; they cannot be taken away"):
-        found_or_founded(directory, UpOptions(directory.path, auto_admins=1))
+        load_or_bootstrap(directory, UpOptions(directory.path, auto_admins=1))
 
 
 WRONG_TYPES = '{"format": 1, "cluster_id": "a", "region": "b", "zones": 3, "nodes_per_zone": 1}'

@@ -26,7 +26,7 @@ def leading(disk: Disk | None = None, contact: Contact | None = None, memory_byt
     """Replica 1 as a serving leader with the help of 2; all flushed and applied."""
     it = member(disk, contact, memory_bytes)
     epoch = it.replica.epoch + 1
-    it.perform(it.replica.elections.stand(0.0))
+    it.perform(it.replica.elections.start_election(0.0))
     it.perform(it.replica.step(VoteReply(2, 1, epoch, True, pre=True), 0.0))
     it.flush()
     it.perform(it.replica.step(VoteReply(2, 1, epoch, True), 0.0))

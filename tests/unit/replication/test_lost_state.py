@@ -72,17 +72,17 @@ def test_entries_that_were_read_for_the_old_state_are_passed_over() -> None:
 
 def test_a_wanted_state_stays_wanted_while_the_log_goes_on() -> None:
     it = following()
-    it.replica.snapshots.want_state(7)
+    it.replica.snapshots.request_repair(7)
     it.perform(it.replica.step(Append(2, 1, 1, 10, 1, entries(11, 12), 12), 1.0))
     it.settle()
     assert (it.replica.wanted_snapshot, it.disk.applied) == (7, 12)
-    it.replica.snapshots.want_no_state()
+    it.replica.snapshots.cancel_repair()
     assert it.replica.wanted_snapshot is None
 
 
 def test_the_state_of_another_replica_may_be_older_than_the_damaged_one() -> None:
     it = following()
-    it.replica.snapshots.want_state(7)
+    it.replica.snapshots.request_repair(7)
     it.install = None
     it.perform(it.replica.snapshots.install(8, 1, it.replica.membership), list(entries(1, 8)))
     it.flush()

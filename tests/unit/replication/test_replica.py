@@ -46,7 +46,7 @@ class FakeContact:
 def test_a_single_voter_leads_at_once() -> None:
     """It asks nobody, commits on its own flush, and its lease never ends."""
     it = Member(1, Membership((1,)), TIMING)
-    it.perform(it.replica.elections.stand(0.0))
+    it.perform(it.replica.elections.start_election(0.0))
     assert (it.replica.role, it.replica.epoch, it.outbox) == ("leader", 1, [])
     assert it.replica.commit == 0
     it.settle()
@@ -69,7 +69,7 @@ def test_a_peer_far_behind_is_fed_from_the_log() -> None:
     assert it.woken.count(3) == 1
     fetch = it.replica.sending.append_for(3, 500)
     assert fetch == Fetch(3, 5, 500)
-    assert not it.replica.has_for(3)
+    assert not it.replica.has_append_for(3)
     assert it.replica.sending.append_for(3, 500) is None
     made = it.replica.sending.fetched(3, entries(5, 7))
     assert isinstance(made, Append)
@@ -119,19 +119,19 @@ def test_a_peer_that_needs_trimmed_entries_is_asked_whether_it_takes_the_lowest(
         applied=20,
         now=0.0,
     )
-    replica.elections.stand(0.0)
+    replica.elections.start_election(0.0)
     replica.step(VoteReply(2, 1, 5, True, pre=True), 0.0)
     replica.step(VoteReply(2, 1, 5, True), 0.0)
     replica.sending.append_for(3, 500)
     replica.step(AppendReply(3, 1, 5, False, 3, 1), 0.0)
     lowest = Append(1, 3, 5, 9, 3, (), 20, lowest=True, membership=THREE)
     assert replica.sending.append_for(3, 500) == lowest
-    assert not replica.has_for(3)
+    assert not replica.has_append_for(3)
     replica.step(AppendReply(3, 1, 5, False, 3, 1), 0.0)
     assert replica.sending.installing_peers == (3,)
-    assert not replica.has_for(3)
+    assert not replica.has_append_for(3)
     assert replica.sending.append_for(3, 500) is None
-    assert replica.sending.ask_installing().wake_peers == (3,)
+    assert replica.sending.probe_installing().wake_peers == (3,)
     assert replica.sending.append_for(3, 500) == lowest
     replica.step(AppendReply(3, 1, 5, True, 12), 0.0)
     assert not replica.sending.installing_peers
@@ -240,7 +240,7 @@ def test_the_longest_lease_is_waited_for() -> None:
     """The candidate's own promise counts as well as the votes'."""
     contact = FakeContact()
     it = member(contact=contact)
-    it.perform(it.replica.elections.stand(5.0))
+    it.perform(it.replica.elections.start_election(5.0))
     contact.answered = 4.9
     it.perform(it.replica.step(VoteReply(2, 1, 1, True, pre=True), 5.0))
     it.perform(it.replica.step(VoteReply(2, 1, 1, True, lease_left=0.1), 5.1))
@@ -265,7 +265,7 @@ def test_an_order_holds_for_one_epoch() -> None:
 def test_a_leader_that_waits_gives_no_order() -> None:
     """Its target would skip leases that it has not outwaited itself."""
     it = member()
-    it.perform(it.replica.elections.stand(0.0))
+    it.perform(it.replica.elections.start_election(0.0))
     it.perform(it.replica.step(VoteReply(2, 1, 1, True, pre=True), 0.0))
     it.perform(it.replica.step(VoteReply(2, 1, 1, True, lease_left=0.5), 0.0))
     acknowledge(it, 2)
@@ -332,7 +332,7 @@ def test_who_was_about_to_stand_and_hears_its_leader_once_more_waits_for_beats_a
     one = member(contact=contact)
     one.perform(one.replica.step(Append(2, 1, 1, 0, 0, entries(1, 1), 0), 0.0))
     contact.told.clear()
-    one.perform(one.replica.elections.stand(10.0))
+    one.perform(one.replica.elections.start_election(10.0))
     assert one.replica.deadline() is not None
     one.perform(one.replica.step(Append(2, 1, 1, 1, 1, (), 0), 10.1))
     assert one.replica.deadline() is None

@@ -100,7 +100,7 @@ def votes_doubtfully(replica, now):
 @pytest.mark.parametrize("own_doubt", [True, False])
 def test_a_doubtful_vote_counts_only_if_all_agree(own_doubt):
     replica, roles = restarted(4.0 * own_doubt), []
-    replica.elections.stand(1.0)
+    replica.elections.start_election(1.0)
     for pre in (True, False):
         for voter in (2, 3):
             replica.step(VoteReply(voter, 1, 2, True, pre, doubtful=not own_doubt), 1.0)

@@ -187,7 +187,7 @@ class Stage:
     # Commands
 
     def do_stand(self, number: str) -> None:
-        self.call(int(number), self.members[int(number)].replica.elections.stand, self.now)
+        self.call(int(number), self.members[int(number)].replica.elections.start_election, self.now)
 
     def do_deliver(self, *words: str) -> None:
         while messages := list(self.chosen(words)):
@@ -250,7 +250,7 @@ class Stage:
         self.disks[int(number)].applied = 0
 
     def do_ask(self, number: str) -> None:
-        self.call(int(number), self.members[int(number)].replica.sending.ask_installing)
+        self.call(int(number), self.members[int(number)].replica.sending.probe_installing)
 
     def do_lanes(self, *words: str) -> None:
         max_bytes = 1 if "one" in words else 1 << 20

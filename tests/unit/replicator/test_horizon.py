@@ -14,7 +14,7 @@ from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Partit
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.keys import split_hashes
-from trizone.dynamo.regions import made_global, readers_of, replica_of
+from trizone.dynamo.regions import made_global, receiving_regions, replica_of
 from trizone.dynamo.table import Table
 from trizone.replicator.horizon import Horizon
 from trizone.replicator.peers import PeerError, PeerRegions
@@ -65,7 +65,7 @@ class World:
 
     def all_have(self, stamp: int) -> None:
         """Every region has everything of every other one up to a stamp."""
-        for replica in readers_of(self.table):
+        for replica in receiving_regions(self.table):
             for partition in (1, 2):
                 self.here[partition, replica.number] = stamp
             self.there[replica.region] = {other: stamp for other in (EAST, WEST, SOUTH) if other != replica.region}
@@ -117,7 +117,7 @@ async def test_the_slowest_of_all_ways_counts(world: World) -> None:
 
 
 async def test_so_does_the_slowest_partition(world: World) -> None:
-    world.here[2, readers_of(TABLES[EAST])[0].number] = 300
+    world.here[2, receiving_regions(TABLES[EAST])[0].number] = 300
     await world.rounds(DELAY)
     assert world.dropped == [(300, False)]
 
@@ -154,7 +154,7 @@ async def test_a_region_that_is_alone_needs_none() -> None:
 
 
 async def test_what_is_told_is_the_least_of_all_partitions(world: World) -> None:
-    numbers = {replica.region: replica.number for replica in readers_of(TABLES[EAST])}
+    numbers = {replica.region: replica.number for replica in receiving_regions(TABLES[EAST])}
     world.here[1, numbers[WEST]] = 7
     own, theirs = replica_of(TABLES[EAST], EAST), replica_of(TABLES[EAST], WEST)
     assert own is not None

@@ -12,12 +12,12 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.keys import split_hashes
-from trizone.dynamo.regions import readers_of, replica_of
+from trizone.dynamo.regions import receiving_regions, replica_of
 from trizone.replicator.link import AHEAD, PARKED_INTERVAL_S, STANDBY_INTERVAL_S, Link, LinkKey, wanted_links
 from trizone.replicator.peers import PeerError, PeerRegions
 
 TABLE = global_table(EAST, WEST)[EAST]
-(REPLICA,) = readers_of(TABLE)
+(REPLICA,) = receiving_regions(TABLE)
 ((LOW, HIGH),) = split_hashes(1)
 TOPOLOGY = Topology().with_update(
     CatalogUpdate(
@@ -192,5 +192,5 @@ async def test_a_region_is_filled_for_good() -> None:
 
 def test_links_are_wanted_for_every_partition_and_region_that_is_there() -> None:
     key = LinkKey(TABLE.id, 11, WEST, REPLICA.number, REPLICA.since)
-    assert wanted_links([TABLE], TOPOLOGY, readers_of) == {key}
+    assert wanted_links([TABLE], TOPOLOGY, receiving_regions) == {key}
     assert wanted_links([TABLE], TOPOLOGY, lambda _table: ()) == set()

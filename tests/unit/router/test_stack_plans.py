@@ -31,7 +31,7 @@ from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.console.model.table_view import TableDetails, with_regions
 from trizone.console.model.templates import cloudformation
 from trizone.dynamo.definition.spec import TableSpec
-from trizone.router.apis.cloudformation.rehearsal import rehearse
+from trizone.router.apis.cloudformation.dry_run import dry_run
 from trizone.router.context import RequestContext
 from trizone.router.stacks import planning
 from trizone.router.stacks.model import TABLE_TYPES, Stack, StackInput
@@ -44,7 +44,7 @@ REGIONS = ("us-east-1", "eu-west-1", "eu-north-1")
 CLOCK = ManualClock()
 CATALOG = SimpleNamespace(regions=REGIONS, topology=Topology(feature_level=SUPPORTED_LEVEL))
 CONTEXT = RequestContext(catalog=CATALOG, executor=None, clock=CLOCK, random=SeededRandom(1))
-SITE = Site(Topology(), REGIONS[0], CONTEXT.account_id, REGIONS, True, partial(rehearse, CONTEXT), "shop", {})
+SITE = Site(Topology(), REGIONS[0], CONTEXT.account_id, REGIONS, True, partial(dry_run, CONTEXT), "shop", {})
 IN_PLACE, REPLACED = "in place", "replaced"
 SORTED = {
     "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": "at", "KeyType": "RANGE"}],
@@ -74,7 +74,7 @@ def plan(monkeypatch):
             ).resource
             stack.resources[name] = replace(made, is_created=True)
             if made.type in TABLE_TYPES:
-                new = rehearse(CONTEXT, "CreateTable", create_request(made.physical_id, made.definition), None)
+                new = dry_run(CONTEXT, "CreateTable", create_request(made.physical_id, made.definition), None)
                 tables.append(
                     CatalogTable(replace(new, id=len(tables) + 1, table_id=made.fixed_id, status="ACTIVE", **live), 1)
                 )

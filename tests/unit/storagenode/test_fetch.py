@@ -29,7 +29,7 @@ class Node:
         self.handed: list[object] = []
         self.woken: list[int] = []
         self.replica = SimpleNamespace(
-            sending=SimpleNamespace(fetched=lambda _, entries: entries or None), has_for=lambda _: True
+            sending=SimpleNamespace(fetched=lambda _, entries: entries or None), has_append_for=lambda _: True
         )
         self.partition_id = 2
 

@@ -20,7 +20,7 @@ from trizone.dynamo.errors import ApiError
 
 ELECTION_POLL_INTERVAL_S = 0.2
 """Seconds between two rounds of the members while none of them leads."""
-RESUME_SECONDS = 30.0
+RESUME_WINDOW_S = 30.0
 """A node's session that begins this soon after the last update needs only the changes. Leaders send one every 10 s."""
 WARN_AFTER_S = 10.0
 """A process that finds no leader for this long logs a warning. An election or a restart takes less."""

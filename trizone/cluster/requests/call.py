@@ -44,12 +44,12 @@ def is_client_read(call: Call) -> bool:
 
 def may_be_dropped(call: Call) -> bool:
     """Whether the call may be left undone once its caller has gone: a read, or a write that stands alone."""
-    return is_client_read(call) or (call.follows_key and not settles(call))
+    return is_client_read(call) or (call.follows_key and not ends_transaction(call))
 
 
-def settles(call: Call) -> bool:
+def ends_transaction(call: Call) -> bool:
     """Whether the call commits, aborts or settles a transaction. Shedding it would leave items locked."""
-    return BY_TYPE[type(call.operation)].settles or bool(call.table.internal)
+    return BY_TYPE[type(call.operation)].ends_transaction or bool(call.table.internal)
 
 
 def reads_changes(operation: NodeOperation) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from math import inf
 
-from trizone.cluster.requests.call import Call, is_client_read, may_be_dropped, settles
+from trizone.cluster.requests.call import Call, ends_transaction, is_client_read, may_be_dropped
 from trizone.cluster.requests.pending import PendingRequest
 from trizone.dynamo.errors import (
     ApiError,
@@ -28,7 +28,7 @@ class ClientDeadlines(dict[str, tuple[float, bool]]):
     def of(self, call: Call, deadline: float) -> float:
         """The call's deadline, which is at most `deadline`."""
         known = self.get(call.request_id)
-        if known is None or settles(call):
+        if known is None or ends_transaction(call):
             return deadline
         return -inf if known[1] and may_be_dropped(call) else min(deadline, known[0])
 

@@ -27,9 +27,9 @@ from trizone.cluster.requests.call import (
     Call,
     PartitionSplitError,
     StalePlanError,
+    ends_transaction,
     is_client_read,
     reads_changes,
-    settles,
 )
 from trizone.cluster.requests.deadlines import ClientDeadlines, out_of_time
 from trizone.cluster.requests.groups import replies_to_group
@@ -62,7 +62,7 @@ TICK_INTERVAL_S = 0.020
 DEADLINE_TICKS = 10
 """Ticks between deadline checks."""
 REQUEST_TIMEOUT_S = 10.0
-REQUEST_TIME_MAX = 25.0
+REQUEST_TIMEOUT_MAX_S = 25.0
 """Below the 30 s read timeout of the AWS SDK for Java, so that its users see the error and not a timeout."""
 SILENCE_TIMEOUT_S = 0.5
 COUNTED_SECONDS_MAX = 0.05
@@ -106,9 +106,9 @@ class CallRunner(Protocol):
 class Executor:
     """Routes calls and retries them until their deadline.
 
-    `request_time` is a call's timeout in seconds, retries included. It is at most `REQUEST_TIME_MAX`; nodes remember
-    operation ids for longer. `silence` is the seconds after which a node with outstanding requests counts as silent.
-    Calls beyond `outstanding_max` in flight fail with `ServiceUnavailable`.
+    `request_time` is a call's timeout in seconds, retries included. It is at most `REQUEST_TIMEOUT_MAX_S`; nodes
+    remember operation ids for longer. `silence` is the seconds after which a node with outstanding requests counts as
+    silent. Calls beyond `outstanding_max` in flight fail with `ServiceUnavailable`.
     """
 
     def __init__(
@@ -126,7 +126,7 @@ class Executor:
         self._catalog = catalog
         self._clock = clock
         self._cluster_id = cluster_id
-        self._request_time = min(request_time, REQUEST_TIME_MAX)
+        self._request_time = min(request_time, REQUEST_TIMEOUT_MAX_S)
         self._silence = silence
         self._outstanding_max = outstanding_max
         self.clients = ClientDeadlines()
@@ -157,7 +157,7 @@ class Executor:
     def submit(self, call: Call, done: Done) -> None:
         """Send `call`. `done` gets the reply (never a refusal) or an ApiError once, possibly before this returns."""
         # A call that resolves a transaction is never shed, because that would leave items locked.
-        if (self._outstanding >= self._outstanding_max and not settles(call)) or self._closed:
+        if (self._outstanding >= self._outstanding_max and not ends_transaction(call)) or self._closed:
             done(unavailable(_SHUTTING_DOWN) if self._closed else overloaded(may_have_written=not is_client_read(call)))
             return
         topology = self.topology if self._map.splits else self._catalog.topology  # saves a call on the hot path
@@ -345,7 +345,7 @@ class Executor:
             self._finish(request, overloaded(may_have_written=not is_client_read(request.call)))
             return
         call = request.call
-        may_have_written = settles(call) or (bool(request.hops or request.pauses) and not is_client_read(call))
+        may_have_written = ends_transaction(call) or (bool(request.hops or request.pauses) and not is_client_read(call))
         sent = SentVersions(call.table.schema_version, request.epoch, request, call.any_replica, may_have_written)
         self._carry_out(request, after_refusal(self._routes, request.partition, node, refusal, sent, now))
 
@@ -433,7 +433,7 @@ class Executor:
                 self._finish(request, out_of_time(request))
             elif (
                 request.done is None
-                or settles(request.call)
+                or ends_transaction(request.call)
                 or self.retries.take(request.partition.id, request.size, now)
             ):
                 self._resend(request, node, now)

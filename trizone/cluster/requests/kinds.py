@@ -42,11 +42,11 @@ class Kind(msgspec.Struct, frozen=True):
     """Whether it is a client's write that global indexes must follow."""
     one_item: bool = False
     """Whether it concerns a single item, so that after a split it goes to the child that owns the key."""
-    settles: bool = False
+    ends_transaction: bool = False
     """Whether it commits or aborts a transaction. If so, it is never shed, or refused for a new schema."""
-    gathers: Callable[[Any], bool] = _never
+    may_be_held: Callable[[Any], bool] = _never
     """Returns whether the router holds it back while earlier writes are in flight, to send several together."""
-    shrinks: Callable[[Any], bool] = _never
+    needs_no_space: Callable[[Any], bool] = _never
     """Returns whether a node accepts it even when its disk is full, as it does a delete."""
     is_bulk: Callable[[Any], bool] = _never
     """Returns whether it is background work, for which no client waits."""
@@ -77,7 +77,7 @@ def _only_deletes(writes: pb.Writes) -> bool:
     return not writes.atomic and not any(writes.items) and all(each.HasField("delete") for each in writes.actions)
 
 
-_PUT: Final = Kind("put", _key, writes_items=True, one_item=True, gathers=_always)
+_PUT: Final = Kind("put", _key, writes_items=True, one_item=True, may_be_held=_always)
 
 BY_TYPE: Final[dict[type, Kind]] = {
     pb.Get: Kind("get", _key, reads=True, reads_items=True, one_item=True),
@@ -89,26 +89,32 @@ BY_TYPE: Final[dict[type, Kind]] = {
     ),
     pb.Put: _PUT,
     PlainPut: _PUT,
-    pb.Update: Kind("update", _key, writes_items=True, one_item=True, gathers=_always),
-    pb.Delete: Kind("delete", _key, writes_items=True, one_item=True, gathers=_always, shrinks=_always),
+    pb.Update: Kind("update", _key, writes_items=True, one_item=True, may_be_held=_always),
+    pb.Delete: Kind("delete", _key, writes_items=True, one_item=True, may_be_held=_always, needs_no_space=_always),
     pb.Writes: Kind(
         "writes",
         _keys,
         writes_items=True,
-        gathers=lambda writes: writes.atomic,  # a batch already carries many writes
-        shrinks=lambda writes: writes.adds_no_items or _only_deletes(writes),
+        may_be_held=lambda writes: writes.atomic,  # a batch already carries many writes
+        needs_no_space=lambda writes: writes.adds_no_items or _only_deletes(writes),
         is_bulk=lambda writes: writes.unmetered,  # imports and restores
     ),
-    pb.Batch: Kind("batch", _keys, shrinks=lambda batch: not any(batch.items)),
+    pb.Batch: Kind("batch", _keys, needs_no_space=lambda batch: not any(batch.items)),
     pb.Transact: Kind("transact", _action_keys),
-    pb.Prepare: Kind("prepare", _action_keys, gathers=_always),
+    pb.Prepare: Kind("prepare", _action_keys, may_be_held=_always),
     pb.Prepares: Kind("prepares", lambda group: _keys_of_all(group.prepares[:])),
-    pb.Finish: Kind("finish", _keys, writes_items=True, settles=True, gathers=_always, shrinks=_always),
-    pb.Commits: Kind("commits", lambda group: _keys_of_all(group.commits[:]), settles=True, shrinks=_always),
+    pb.Finish: Kind(
+        "finish", _keys, writes_items=True, ends_transaction=True, may_be_held=_always, needs_no_space=_always
+    ),
+    pb.Commits: Kind(
+        "commits", lambda group: _keys_of_all(group.commits[:]), ends_transaction=True, needs_no_space=_always
+    ),
     pb.IndexWrite: Kind("index_write", _row_keys),
     # The journal's copy is on this region's disks already, and deletes that free space may follow it.
-    pb.RegionalWrite: Kind("regional_write", _row_keys, shrinks=lambda write: write.from_journal),
-    pb.Evaluate: Kind("evaluate", _action_keys, shrinks=lambda op: all(each.HasField("delete") for each in op.actions)),
+    pb.RegionalWrite: Kind("regional_write", _row_keys, needs_no_space=lambda write: write.from_journal),
+    pb.Evaluate: Kind(
+        "evaluate", _action_keys, needs_no_space=lambda op: all(each.HasField("delete") for each in op.actions)
+    ),
     pb.ReadChanges: Kind("read_changes", reads=True),
     pb.ReadRegion: Kind("read_region", reads=True),
     pb.DropTombstones: Kind("drop_tombstones", reads=True),

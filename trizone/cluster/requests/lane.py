@@ -20,7 +20,7 @@ from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.requests.call import may_be_dropped
 from trizone.cluster.requests.kinds import BY_TYPE
-from trizone.cluster.requests.messages import gathers, message_of
+from trizone.cluster.requests.messages import may_be_held, message_of
 from trizone.cluster.requests.pending import PendingRequest
 from trizone.cluster.requests.send_policy import PART_MIN, SendPolicy
 from trizone.cluster.requests.writes import PlainPut
@@ -81,7 +81,7 @@ class Lane:
 
     def submit(self, request: PendingRequest) -> None:
         """Queue `request` for the next batch, or hold it if it is a write that can wait for those in flight."""
-        if self._writes_in_flight and gathers(request.call):
+        if self._writes_in_flight and may_be_held(request.call):
             self.held.append(request)
             if len(self.held) >= self._policy.held_max:
                 self._release_held()  # enough for a full message, which the leader decides while it replicates the last
@@ -235,7 +235,7 @@ class Lane:
         message = message_of(self._cluster_id, requests, self._last_id + 1, now, self._enabled)
         self._last_id += len(requests)
         self.unanswered.update(message.requests)
-        if writes := [id_ for id_, request in message.requests.items() if gathers(request.call)]:
+        if writes := [id_ for id_, request in message.requests.items() if may_be_held(request.call)]:
             self._writes_in_flight += writes
             self._policy.writes_sent_at = now
         return message.data

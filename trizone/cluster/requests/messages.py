@@ -23,9 +23,9 @@ class Message(NamedTuple):
     requests: dict[int, PendingRequest]
 
 
-def gathers(call: Call) -> bool:
+def may_be_held(call: Call) -> bool:
     """Whether the call is held while writes are in flight."""
-    return BY_TYPE[type(call.operation)].gathers(call.operation)
+    return BY_TYPE[type(call.operation)].may_be_held(call.operation)
 
 
 def message_of(

@@ -40,7 +40,7 @@ class LoadDetector:
 class Pace:
     """One rate limit for all bulk work of a process, in bytes per second.
 
-    The limit is raised while `hurries` is true and lowered while `is_busy` is true.
+    The limit is raised while `is_urgent` is true and lowered while `is_busy` is true.
     """
 
     def __init__(
@@ -48,12 +48,12 @@ class Pace:
         bytes_per_second: int,
         clock: Clock,
         sleep: Callable[[float], Awaitable[None]],
-        hurries: Callable[[], bool],
+        is_urgent: Callable[[], bool],
         is_busy: Callable[[], bool] = lambda: False,
     ) -> None:
         self._is_busy = is_busy
         self.bytes_per_second = bytes_per_second
-        self._hurries = hurries
+        self._is_urgent = is_urgent
         self._clock = clock
         self._sleep = sleep
         self._free_at = float("-inf")
@@ -66,7 +66,7 @@ class Pace:
         """Count bytes that were just moved; return the seconds until they fit the rate."""
         now = self._clock.boottime()
         rate: float = self.bytes_per_second
-        if self._hurries():
+        if self._is_urgent():
             rate *= HURRY
         elif self._is_busy():
             rate /= BUSY_SHARE

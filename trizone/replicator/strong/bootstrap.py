@@ -29,7 +29,7 @@ from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.journals import with_news, with_voters, without_journal
+from trizone.dynamo.journals import with_remote_progress, with_voters, without_journal
 from trizone.dynamo.regions import without_keys
 from trizone.dynamo.table import Journal, Table, encode_table
 from trizone.replicator.catalog import change_journal, change_table
@@ -114,8 +114,8 @@ class JournalBootstrap:
                 await self._create_copies(table, journal)
             return
         views = [each[journal.id] for each in remote.values() if journal.id in each]
-        if with_news(table, views) != table:
-            await change_journal(self._catalog, table, partial(with_news, heard=views))
+        if with_remote_progress(table, views) != table:
+            await change_journal(self._catalog, table, partial(with_remote_progress, heard=views))
 
     async def _create_copies(self, table: Table, journal: Journal) -> None:
         """Create a copy in every region and record the voter ids, or abandon the journal if it can never start.

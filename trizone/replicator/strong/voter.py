@@ -161,10 +161,13 @@ class JournalVoter:
         if core.leading is not None:
             self._perform(core.elections.check_quorum(now))
         elif not core.epoch and core.replica == self._journal.voters[0]:
-            self._perform(core.elections.stand(now))  # a new journal need not wait for a timeout
-        elif core.stand_at is None and now - max(self._contact.heard_at, core.followed_at) > self._election_timeout_s:
+            self._perform(core.elections.start_election(now))  # a new journal need not wait for a timeout
+        elif (
+            core.election_deadline is None
+            and now - max(self._contact.heard_at, core.followed_at) > self._election_timeout_s
+        ):
             self._election_timeout_s = core.election_timeout()
-            self._perform(core.elections.stand(now))
+            self._perform(core.elections.start_election(now))
         self._perform(core.tick(now))
         if core.leading is not None:
             followers = self._contact.followers.values()
@@ -338,7 +341,7 @@ class JournalVoter:
             self.core.sending.lane_broken(peer)
             self._replicate(peer)
         if self.core.sending.has_waiting_peers:  # late rejections can suggest a snapshot, which journals do not have
-            self._perform(self.core.sending.ask_installing())
+            self._perform(self.core.sending.probe_installing())
 
     # --- as a follower ---
 

@@ -32,7 +32,7 @@ class FakeCore:
         self.sent = False
         self.broken = 0
 
-    def has_for(self, peer: int) -> bool:
+    def has_append_for(self, peer: int) -> bool:
         return peer == OTHER and not self.sent
 
     @property

@@ -111,5 +111,5 @@ def test_a_damaged_row_fails_the_whole_batch_and_leaves_nothing_in_flight(table:
     leader.store.write(WriteBatch(leader.store.applied(), {key("a", 1): damaged[:-1] + b"?"}))
     with pytest.raises(CorruptItem):
         leader.decide(batch(item("b", 1), item("a", 1), operation_id=9))
-    found, resting_on = leader.partition.items.current(key("b", 1))
-    assert (found.stored, resting_on) == (None, 0)
+    found, depends_on = leader.partition.items.current(key("b", 1))
+    assert (found.stored, depends_on) == (None, 0)

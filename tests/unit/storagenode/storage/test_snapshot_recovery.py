@@ -134,7 +134,7 @@ def test_without_a_snapshot_the_replica_waits_for_its_leader(
     assert replica.lacks_state
     assert replica.wanted_snapshot == replica.first_position - 1
     assert folder.newest(PARTITION, REPLICA) is None
-    replica.elections.stand(100.0)
+    replica.elections.start_election(100.0)
     assert replica.role == "follower"
 
 

@@ -49,7 +49,7 @@ class Node:
         self.asked: list[int] = []
         self._at = at
         self._work: list[Coroutine[Any, Any, None]] = []
-        self.hosted.replica.snapshots = SimpleNamespace(want_state=lambda _: None, want_no_state=lambda: None)
+        self.hosted.replica.snapshots = SimpleNamespace(request_repair=lambda _: None, cancel_repair=lambda: None)
 
     def _step(self, number: int) -> None:
         self.hosted.dropped = self.hosted.dropped or number == self._at

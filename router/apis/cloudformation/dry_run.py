@@ -20,8 +20,8 @@ from trizone.router.tables.strong import check_strong_request
 _OPERATIONS: Final = operations_by_name((DYNAMODB, SCALING, LAMBDA))
 
 
-def rehearse(context: RequestContext, name: str, request: dict[str, Any], table: Table | None) -> Table | None:
-    """A `Rehearse`. Of some operations it checks only the shape."""
+def dry_run(context: RequestContext, name: str, request: dict[str, Any], table: Table | None) -> Table | None:
+    """A `DryRun`. Of some operations it checks only the shape."""
     _OPERATIONS[name].shape.validate(body := deepcopy(request))
     match name:
         case "CreateTable":
