@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 from trizone.cli.stacks.actions import say, source_of
-from trizone.cli.triggers.follower import Subscription
 from trizone.client.mappings import MappingClient
 from trizone.client.router_client import RouterClient, client_error
 from trizone.client.stacks import MASK, REVIEW, StackClient
@@ -18,6 +17,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError, SetupError
 from trizone.handlers.attachment import function_of, stream_of, table_of
 from trizone.handlers.definition import SUFFIXES, Handler, find_handler
+from trizone.handlers.follower import Subscription
 from trizone.templates import kinds
 from trizone.templates.files.functions import TemplateHandler, handlers
 from trizone.templates.stack import PENDING, StackScope, StackTemplate, TemplateError

@@ -6,11 +6,10 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 import msgspec
 
-from trizone.cli.triggers.display import Display
 from trizone.client.mapping_host import HostConnection
 from trizone.client.mappings import MappingClient
 from trizone.client.router_client import RouterClient
@@ -28,7 +27,7 @@ from trizone.handlers.attachment import MappingOptions, function_of, table_of
 from trizone.handlers.threads import in_daemon_thread
 
 POLL_INTERVAL_S: Final = 1.0
-SILENT_S: Final = 5.0
+RESPONSE_TIMEOUT_S: Final = 5.0
 _MISSING: Final = "ResourceNotFoundException"
 _PAUSED: Final = "Delivery pauses: no checkpoint can be saved, as on full disks; see trizone status."
 T = TypeVar("T")
@@ -45,12 +44,24 @@ class Subscription:
     enable_stream: bool = False
 
 
+class FollowerObserver(Protocol):
+    """Is told what the user should know about the delivery."""
+
+    def say(self, text: str) -> None:
+        """Show a change of the delivery's state."""
+
+    def dropped(self, failure: Failure) -> None:
+        """Show that the mapping has given up records."""
+
+
 class Follower:
     """Call `attach` and then `run`. A mapping that is not `Local` is somebody else's, and is never changed."""
 
-    def __init__(self, wanted: Subscription, router: RouterClient, hosts: HostConnection, display: Display) -> None:
+    def __init__(
+        self, wanted: Subscription, router: RouterClient, hosts: HostConnection, observer: FollowerObserver
+    ) -> None:
         self.mapping: dict[str, Any] = {}
-        self._wanted, self._router, self._hosts, self._display = wanted, router, hosts, display
+        self._wanted, self._router, self._hosts, self._observer = wanted, router, hosts, observer
         self._client = MappingClient(router)
         self._last_error = ""
 
@@ -61,7 +72,7 @@ class Follower:
             found = await self._named(wanted.uuid)
         elif not (stream := await self._stream()):
             raise CommandError(f"The table {wanted.table} has no stream; enable one, or add --enable-stream.", code=1)
-        elif (existing := await _ask(attachment.find, self._router, stream, wanted.function)) is None:
+        elif (existing := await _in_thread(attachment.find, self._router, stream, wanted.function)) is None:
             return await self._create(stream, options)
         else:
             found = existing
@@ -74,7 +85,7 @@ class Follower:
         return f"It goes on from its checkpoint.{advice}"
 
     async def run(self, sink: Sink) -> None:
-        """Ends only with CommandError or a cancellation, after which the mapping is handed over."""
+        """Deliver changes to the sink until CommandError or a cancellation, and then hand the mapping over."""
         while True:
             host = self._host(self.mapping["UUID"])
             consumer = StreamConsumer(host, sink, SystemClock(), attachment.new_owner)
@@ -84,15 +95,15 @@ class Follower:
             finally:
                 await tasks.stop(running)
                 await consumer.close()
-            while not (start := await self._tolerantly(self._follow)):  # noqa: ASYNC110 (the cluster sends no event)
+            while not (start := await self._reporting_errors(self._follow)):  # noqa: ASYNC110 (the cluster sends no event)
                 await asyncio.sleep(POLL_INTERVAL_S)
             self._last_error = ""
-            self._display.say(f"Following the table {self._wanted.table} with mapping {self.mapping['UUID']}. {start}")
+            self._observer.say(f"Following the table {self._wanted.table} with mapping {self.mapping['UUID']}. {start}")
 
     # --- finding the mapping ---
 
     async def _named(self, uuid: str) -> dict[str, Any]:
-        listed = await _ask(lambda: [each for each in self._client.listed() if each["UUID"] == uuid])
+        listed = await _in_thread(lambda: [each for each in self._client.listed() if each["UUID"] == uuid])
         if not listed or table_of(listed[0]) != self._wanted.table:
             raise CommandError(f"The table has no mapping {uuid!r}; see trizone trigger list.", code=1)
         return listed[0]
@@ -101,23 +112,23 @@ class Follower:
         members = attachment.members_of(self._wanted.options)
         if all(mapping.get(name, {}) == value for name, value in members.items()):
             return mapping
-        if (status := await _ask(self._client.status, mapping["UUID"]))["OwnerIsAlive"]:
+        if (status := await _in_thread(self._client.status, mapping["UUID"]))["OwnerIsAlive"]:
             owner = status["Owner"].partition("/")[0]
             advice = "stop it and wait a few seconds, or choose another name with --function"
             raise CommandError(f"The process {owner} runs this mapping with other options; {advice}.", code=1)
-        return await _ask(self._client.update, mapping["UUID"], **members)
+        return await _in_thread(self._client.update, mapping["UUID"], **members)
 
     async def _stream(self) -> str:
         table, enable = self._wanted.table, self._wanted.enable_stream
-        return await _ask(attachment.stream_of, self._router, table, enable=enable, if_new=bool(self.mapping))
+        return await _in_thread(attachment.stream_of, self._router, table, enable=enable, if_new=bool(self.mapping))
 
     async def _create(self, stream: str, options: MappingOptions) -> str:
-        """The successor of a mapping begins with its stream, so that it misses no write since the table was made."""
+        """Create the mapping. One that succeeds another begins at its stream's start, so that it misses no write."""
         wanted = self._wanted
-        listed = await _ask(lambda: list(self._client.listed(FunctionName=wanted.function)))
+        listed = await _in_thread(lambda: list(self._client.listed(FunctionName=wanted.function)))
         older = [each for each in listed if each.get("Local") and table_of(each) == wanted.table]
         options = {"starting_position": "TRIM_HORIZON" if older else "LATEST", **options}
-        self.mapping = await _ask(attachment.create, self._router, stream, wanted.function, options)
+        self.mapping = await _in_thread(attachment.create, self._router, stream, wanted.function, options)
         for each in older:
             await self._retire(each["UUID"])
         is_latest = options["starting_position"] == "LATEST"
@@ -133,15 +144,15 @@ class Follower:
             is_needed = error.type != _MISSING
         if is_needed:
             advice = f"serve it with --mapping, or run trizone trigger delete {uuid}"
-            self._display.say(f"The mapping of an earlier stream has waiting or dropped records; {advice}.")
+            self._observer.say(f"The mapping of an earlier stream has waiting or dropped records; {advice}.")
         else:
-            await self._tolerantly(partial(_ask, self._client.delete, uuid))
+            await self._reporting_errors(partial(_in_thread, self._client.delete, uuid))
 
     async def _follow(self) -> str:
-        """Says how the next mapping begins; "" while there is no stream."""
+        """Switch to the mapping of the table's current stream, and say how it begins. Return "" without a stream."""
         if not (stream := await self._stream()):
             return ""
-        if found := await _ask(attachment.find, self._router, stream, self._wanted.function):
+        if found := await _in_thread(attachment.find, self._router, stream, self._wanted.function):
             self.mapping = found
             return "It goes on from its checkpoint."
         return await self._create(stream, {**self._wanted.options, "starting_position": "TRIM_HORIZON"})
@@ -156,12 +167,12 @@ class Follower:
                 await asyncio.sleep(POLL_INTERVAL_S)
             else:
                 await asyncio.wait([running], timeout=POLL_INTERVAL_S)
-            if await self._tolerantly(partial(self._look, host, consumer)):
+            if await self._reporting_errors(partial(self._check_mapping, host, consumer)):
                 return
 
-    async def _look(self, host: Host, consumer: StreamConsumer) -> str:
-        """The stream to follow, or "". Raises ApiError, TimeoutError and CommandError."""
-        async with asyncio.timeout(SILENT_S):
+    async def _check_mapping(self, host: Host, consumer: StreamConsumer) -> str:
+        """Report the mapping's state, and return the next stream to follow, or "". Raises ApiError and TimeoutError."""
+        async with asyncio.timeout(RESPONSE_TIMEOUT_S):
             mapping = await host.mapping(None)
             listing = None if mapping is None else await _unless_missing(host.shards())
             progress = None if consumer.term or mapping is None else await host.load()
@@ -186,7 +197,7 @@ class Follower:
         if stream and (is_deleted or stream != mapping["EventSourceArn"]):
             if is_own and stream == mapping["EventSourceArn"]:
                 raise CommandError("The mapping was deleted.", code=1)
-            found = await _ask(attachment.find, self._router, stream, wanted.function)
+            found = await _in_thread(attachment.find, self._router, stream, wanted.function)
             if is_own or found:
                 return stream
             self._report(f"Waiting for a new mapping from {wanted.table} to {function_of(mapping)}.")
@@ -197,7 +208,7 @@ class Follower:
             self._report(f"The table {wanted.table} {gone}; waiting for a new one.")
         return ""
 
-    async def _tolerantly(self, work: Callable[[], Awaitable[T]]) -> T | None:
+    async def _reporting_errors(self, work: Callable[[], Awaitable[T]]) -> T | None:
         try:
             return await work()
         except (ApiError, TimeoutError) as error:
@@ -210,19 +221,19 @@ class Follower:
     def _report(self, error_text: str) -> None:
         if error_text != self._last_error:
             self._last_error = error_text
-            self._display.say(error_text or "Delivering again.")
+            self._observer.say(error_text or "Delivering again.")
 
     def _host(self, uuid: str) -> Host:
         async def send(method: str, body: bytes) -> bytes:
             answer = await self._hosts.send(uuid, method, body)
             if method == Host.add_failure.__name__:
-                self._display.dropped(*msgspec.json.decode(body, type=tuple[Failure]))
+                self._observer.dropped(*msgspec.json.decode(body, type=tuple[Failure]))
             return answer
 
         return RemoteHost(send)
 
 
-async def _ask(request: Callable[..., T], *arguments: Any, **options: Any) -> T:
+async def _in_thread(request: Callable[..., T], *arguments: Any, **options: Any) -> T:
     return await in_daemon_thread(partial(request, *arguments, **options))
 
 
