@@ -53,7 +53,7 @@ def watch_jobs(read: Callable[[], RegionJobs], *, as_json: bool, everything: boo
 
 
 def job_summary(job_id: str, job: Job) -> dict[str, object]:
-    """A job as `trizone jobs --json` shows it."""
+    """Describe a job as `trizone jobs --json` shows it."""
     return {
         "id": job_id,
         "kind": job.kind,

@@ -82,7 +82,7 @@ def _accept_loss(node: StoppedNode, folder: str, settings: StorageNodeSettings) 
 
 
 def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSettings:
-    """The node's settings, from its files or from those that `trizone up` wrote into `data`."""
+    """Read the node's settings, from its files or from those that `trizone up` wrote into `data`."""
     path = DataDirectory(data).config / f"{name}.toml"
     if not files and not (path.exists() and (data / "nodes" / name).is_dir()):
         known = ", ".join(sorted(each.name for each in data.glob("nodes/*")))

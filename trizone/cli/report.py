@@ -97,7 +97,7 @@ def _show_hot(status: Status) -> None:
 
 
 def _contents(each: PartitionStatus) -> Sequence[object]:
-    """A plus marks a bound inside an item collection."""
+    """Return a partition's row of ranges and sizes. A plus marks a bound inside an item collection."""
     low, high = (
         hash_[:HASH_DIGITS] + ("+" if len(key or "") > len(hash_) else "")
         for hash_, key in zip(each.range, each.keys, strict=True)
@@ -129,7 +129,7 @@ def _processes(status: Status) -> Iterator[Sequence[object]]:
 
 
 def _table_health(status: Status) -> Iterator[Sequence[object]]:
-    """One row for each table, with the partitions of its global indexes counted in. Sealed ones affect the state."""
+    """Yield a row for each table, counting its global indexes' partitions too. Sealed ones affect the state."""
     tables = defaultdict(list)
     for partition in (*status.partitions, *status.sealed_partitions):
         tables[partition.base_table].append(partition)
@@ -141,7 +141,7 @@ def _table_health(status: Status) -> Iterator[Sequence[object]]:
 
 
 def _note(partitions: Sequence[PartitionStatus], status: Status) -> str:
-    """The nodes that an operator has to look at."""
+    """Name the nodes that an operator has to look at."""
     lost = [status.survivors[each.partition] for each in partitions if each.partition in status.survivors]
     survivors = Counter(node for nodes in lost for node in nodes)
     missing = {replica.node for each in partitions for replica in each.replicas if replica.position is None}

@@ -43,7 +43,7 @@ def _add_shared_options(command: Parser) -> None:
 
 
 def _read(arguments: argparse.Namespace) -> list[Status]:
-    """The status of the cluster, or of each running region in the data directory of `trizone up --regions`."""
+    """Return the cluster's status, or each running region's for the data directory of `trizone up --regions`."""
     client = connect(locate(arguments))
     return [each.status() for each in ([client] if arguments.json else client.regions())]  # JSON is of one cluster
 

@@ -15,18 +15,7 @@ from pathlib import Path
 
 from trizone.cli.stacks.commands import add_template_options, template_words
 from trizone.client.target import DATA_DEFAULT
-from trizone.cluster.runtime.image import (
-    CONSOLE_VARIABLE,
-    DAX_VARIABLE,
-    ISOLATE_VARIABLE,
-    PLAIN,
-    PORT_FILE,
-    SEED_VARIABLE,
-    SINGLE_PROCESS_VARIABLE,
-    STACK_VARIABLE,
-    START_VARIABLE,
-    is_image,
-)
+from trizone.cluster.runtime import image
 from trizone.cluster.runtime.imports import without_garbage_collection
 from trizone.container.dynamodb_local import awaited_lines
 from trizone.errors import CommandError
@@ -147,7 +136,7 @@ def _up(arguments: argparse.Namespace) -> int:
 
 
 def _container(arguments: argparse.Namespace) -> int:
-    if not is_image():
+    if not image.is_image():
         raise CommandError(
             "Only the container image serves all addresses without authentication; "
             f"elsewhere give trizone up the options --host {ALL_ADDRESSES} --auth enforce."
@@ -156,7 +145,7 @@ def _container(arguments: argparse.Namespace) -> int:
     _add_environment(arguments)
     if arguments.port and (arguments.ephemeral or arguments.single_process or arguments.data):
         with contextlib.suppress(OSError):  # commands still find the cluster with --port
-            PORT_FILE.write_text(str(arguments.port))
+            image.PORT_FILE.write_text(str(arguments.port))
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ready:
 
         def on_ready() -> None:
@@ -182,15 +171,15 @@ def _add_environment(arguments: argparse.Namespace) -> None:
     if values.get("auth") in AUTH_MODES:
         auth = values.pop("auth")
         arguments.auth = arguments.auth or auth
-    arguments.console |= _is_on(CONSOLE_VARIABLE)
-    arguments.dax |= _is_on(DAX_VARIABLE)
-    arguments.single_process |= _is_on(SINGLE_PROCESS_VARIABLE)
-    arguments.isolate |= _is_on(ISOLATE_VARIABLE)
-    if arguments.single_process and os.environ.get(START_VARIABLE, PLAIN) != PLAIN:
+    arguments.console |= _is_on(image.CONSOLE_VARIABLE)
+    arguments.dax |= _is_on(image.DAX_VARIABLE)
+    arguments.single_process |= _is_on(image.SINGLE_PROCESS_VARIABLE)
+    arguments.isolate |= _is_on(image.ISOLATE_VARIABLE)
+    if arguments.single_process and os.environ.get(image.START_VARIABLE, image.PLAIN) != image.PLAIN:
         values.setdefault("root_status", "400")
-    if seed := os.environ.get(SEED_VARIABLE):
+    if seed := os.environ.get(image.SEED_VARIABLE):
         arguments.seed = arguments.seed or Path(seed)
-    if stack := os.environ.get(STACK_VARIABLE):
+    if stack := os.environ.get(image.STACK_VARIABLE):
         arguments.stack = arguments.stack or Path(stack)
     values.pop("metrics_listen", None)  # the image sets it for containers that run a single process
     arguments.set = [*values.items(), *arguments.set]

@@ -26,10 +26,10 @@ from trizone.dynamo.access.user import (
 )
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser
+from trizone.local.arguments import Parser, positive_number
 from trizone.local.terminal import command_line
 
-SESSION_HOURS_MAX = 36
+_HOURS = positive_number(36)
 
 
 def define_user(user: Parser) -> None:
@@ -54,7 +54,7 @@ def define_user(user: Parser) -> None:
     command(actions, "list", _list, "show users, access keys and names of policies")
     command(actions, "delete", _delete, "delete a user", "name")
     session = command(actions, "session", _session, "make temporary credentials of a user", "name")
-    session.add_argument("--hours", type=_hours, default=1.0, metavar="N", help="how long they are good (1)")
+    session.add_argument("--hours", type=_HOURS, default=1.0, metavar="N", help="how long they are good (1)")
 
     key = actions.add_parser("key", help="access keys")
     keys = key.add_subparsers(dest="what", required=True, metavar="ACTION")
@@ -69,13 +69,6 @@ def define_user(user: Parser) -> None:
     put.add_argument("file", metavar="FILE", help="the policy's document (JSON); - for standard input")
     command(policies, "show", _policy_show, "print a policy's document", "name", "policy")
     command(policies, "delete", _change, "take a policy away", "name", "policy")
-
-
-def _hours(text: str) -> float:
-    hours = float(text)
-    if not 0 < hours <= SESSION_HOURS_MAX:
-        raise argparse.ArgumentTypeError(f"{text} is not between 0 and {SESSION_HOURS_MAX}")
-    return hours
 
 
 # --- users ---
@@ -109,7 +102,7 @@ def _list(arguments: argparse.Namespace) -> None:
 
 
 def _shown(user: User) -> dict[str, Any]:
-    """A user without anything secret."""
+    """Describe a user without anything secret."""
     keys = [{"id": key.id, "created": _moment(key.created), "disabled": key.disabled} for key in user.keys]
     return {
         "name": user.name,
@@ -160,7 +153,7 @@ def _policy_put(arguments: argparse.Namespace) -> None:
 
 
 def read_policy(file: str) -> str:
-    """The JSON text in a file, or on standard input for "-". Raises CommandError."""
+    """Return the JSON text in a file, or on standard input for "-". Raises CommandError."""
     try:
         document = decode_text(sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes())
         json.loads(document)

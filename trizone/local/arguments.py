@@ -6,6 +6,7 @@ import argparse
 import re
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, NoReturn
 
 from trizone.cluster.runtime.text_files import closest, suggestion
@@ -69,6 +70,18 @@ def number_between(low: int, high: int) -> Callable[[str], int]:
         if not low <= value <= high:
             raise argparse.ArgumentTypeError(f"{value} is not between {low} and {high}")
         return value
+
+    return number
+
+
+def positive_number(high: float) -> Callable[[str], float]:
+    """Return an argument type for a number above 0 and up to `high`, which may be a fraction."""
+
+    def number(text: str) -> float:
+        with suppress(ValueError):
+            if 0 < float(text) <= high:
+                return float(text)
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number above 0 and up to {high:,.0f}")
 
     return number
 

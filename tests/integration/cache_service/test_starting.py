@@ -23,7 +23,6 @@ from trizone.__main__ import main, parser
 from trizone.cache import service
 from trizone.cache.backend import RouterBackend
 from trizone.cache.control import dax_signature
-from trizone.cli import up as up_command
 from trizone.cluster.cache_routes import AccessDecision
 from trizone.cluster.cache_settings import CacheSettings
 from trizone.cluster.net.http_client import HttpClient, HttpError
@@ -111,7 +110,7 @@ def test_up_refuses_a_cache_without_tls_beyond_loopback(tmp_path):
 def test_the_image_starts_a_cache_on_request(monkeypatch):
     monkeypatch.setenv("TRIZONE_DAX", "on")
     monkeypatch.setenv("TRIZONE_DAX_ADVERTISE", "127.0.0.1:9")
-    monkeypatch.setattr(up_command, "is_image", lambda: True)
+    monkeypatch.setattr("trizone.cluster.runtime.image.is_image", lambda: True)
     monkeypatch.setattr("trizone.launcher.launcher.up", lambda options, *_: options)
     arguments = parser().parse_args(["container"])
     options = arguments.run(arguments)

@@ -34,7 +34,7 @@ from trizone.local.temporary import temporary_folder
 from trizone.local.terminal import counted, printable
 
 SECONDS_MIN: Final = 1.0
-DRAIN_S: Final = 5.0
+DRAIN_TIMEOUT_S: Final = 5.0
 """How long the clusters of processes that outlive the command are still listened to."""
 _NO_CREDENTIALS: Final = {"AWS_ACCESS_KEY_ID": ""}
 
@@ -49,7 +49,7 @@ class AdviceOptions(NamedTuple):
 
 
 def read_prices(path: Path | None) -> Prices:
-    """Of a file with the table [prices], such as a design, or with only its keys. Raises CommandError."""
+    """Read the table [prices] of a file, such as a design, or a file with only its keys. Raises CommandError."""
     if path is None:
         return Prices()
     try:
@@ -83,7 +83,7 @@ def advise_on_cluster(routers: Sequence[RouterClient], seconds: float | None, op
 
 
 def advise_on_command(command: Sequence[str], options: AdviceOptions) -> int:
-    """Run it against a temporary cluster. Its exit code, unless that is 0, is returned. Raises CommandError."""
+    """Run a command against a temporary cluster. Return its exit code or, if that is 0, the report's."""
     from trizone.in_process import Cluster
     from trizone.scenario.runner import running_program
 
@@ -97,7 +97,7 @@ def advise_on_command(command: Sequence[str], options: AdviceOptions) -> int:
             while program.poll() is None and not stop.is_set():
                 inbox.receive(POLL_S, until_quiet=False)
                 observation.add(*watcher.pages())
-        inbox.receive(DRAIN_S, until_quiet=True)
+        inbox.receive(DRAIN_TIMEOUT_S, until_quiet=True)
         observation.add(*watcher.pages(is_last=True))
         stored = _stored(router, observation)
     code = 130 if stop.is_set() else program.returncode if program.returncode >= 0 else 128 - program.returncode
@@ -183,7 +183,7 @@ class _Inbox:
 
 
 def _stored(router: RouterClient, observation: Observation) -> dict[str, TableUse]:
-    """The sizes of the tables that still exist."""
+    """Return the sizes of the tables that still exist."""
     found = {}
     with closing(RouterClient(router.endpoint, router.variables, interactive=True)) as client:
         groups = (each for each in observation.tables.all if not each.has_several)

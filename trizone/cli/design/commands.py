@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import argparse
 import logging
-from contextlib import suppress
 from pathlib import Path
 
 from trizone.cli.stacks.commands import FILE_HELP, add_template_options
 from trizone.client import connect
 from trizone.client.target import DATA_DEFAULT, add_target, locate
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, number_between
+from trizone.local.arguments import Parser, number_between, positive_number
 
 LOAD_S = 10
 SCALE_MAX = 1e9
@@ -42,7 +41,7 @@ def define_design(design: Parser) -> None:
     advise = actions.add_parser("advise", help="make the same report from the requests of a cluster or a program")
     advise.add_argument("program", nargs="*", metavar="COMMAND", help="after --: run this against a temporary cluster")
     advise.add_argument("--seconds", type=number_between(1, 10**7), metavar="N", help="watch so long (until Ctrl-C)")
-    advise.add_argument("--scale", type=_scale, metavar="N", help="multiply the observed rates")
+    advise.add_argument("--scale", type=positive_number(SCALE_MAX), metavar="N", help="multiply the observed rates")
     advise.add_argument("--prices", type=Path, metavar="FILE", help="a TOML file with [prices], such as a design")
     _add_report_options(advise)
     add_target(advise)
@@ -55,7 +54,7 @@ def _add_report_options(action: Parser) -> None:
 
 
 def _hide_cluster_warnings() -> None:
-    """On a busy machine, the temporary cluster would report its slow requests among the command's output."""
+    """Keep the temporary cluster from reporting slow requests among the command's output, as on a busy machine."""
     logging.basicConfig(level=logging.ERROR, format="%(message)s")
 
 
@@ -93,10 +92,3 @@ def _advise(arguments: argparse.Namespace) -> int:
 
 def _names_a_cluster(arguments: argparse.Namespace) -> bool:
     return bool(arguments.data is not DATA_DEFAULT or arguments.port or arguments.config or arguments.endpoint)
-
-
-def _scale(text: str) -> float:
-    with suppress(ValueError):
-        if 0 < float(text) <= SCALE_MAX:
-            return float(text)
-    raise argparse.ArgumentTypeError(f"{text!r} is not a number above 0 and up to {SCALE_MAX:,.0f}")

@@ -9,7 +9,7 @@ from typing import Any
 
 from trizone.cli.stacks.commands import add_template_options
 from trizone.client.target import add_target, parse_endpoint
-from trizone.local.arguments import Parser, number_between
+from trizone.local.arguments import Parser, number_between, positive_number
 
 _MAPPING_OPTIONS: dict[str, dict[str, Any]] = {
     "--starting-position": {
@@ -33,12 +33,6 @@ def _variable(text: str) -> tuple[str, str]:
     if not (found := re.fullmatch(r"([A-Za-z_][A-Za-z0-9_]*)=(.*)", text, re.DOTALL)):
         raise argparse.ArgumentTypeError(f"{text!r} is not NAME=VALUE")
     return found[1], found[2]
-
-
-def _seconds(text: str) -> float:
-    if not re.fullmatch(r"[0-9]*\.?[0-9]+", text) or not 0 < float(text) <= 86_400:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number of seconds above 0, up to a day")
-    return float(text)
 
 
 def define_trigger(trigger: Parser) -> None:
@@ -80,7 +74,7 @@ def _add_run(run: argparse.ArgumentParser) -> None:
     add("--folder", type=Path, default=Path(), metavar="DIR", help="the folder of the code (the current one)")
     add("--runtime", choices=("python", "node"), help="default: that of the file")
     add("--interpreter", metavar="PROGRAM", help="default: node, or the Python of DIR/.venv, $VIRTUAL_ENV or Trizone")
-    add("--timeout", type=_seconds, metavar="SECONDS", help="kill a call after this time (30)")
+    add("--timeout", type=positive_number(86_400), metavar="SECONDS", help="kill a call after this time (30)")
     add("--env", type=_variable, action="append", default=[], metavar="NAME=VALUE", help="a variable; repeatable")
     add("--concurrency", type=number_between(1, 100), metavar="N", help="the most processes (4)")
     add("--enable-stream", action="store_true", help="if the table has no stream, enable one with both images")

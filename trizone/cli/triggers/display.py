@@ -37,26 +37,26 @@ class Display:
         self._error = ""
 
     def say(self, text: str, details: Iterable[str] = ()) -> None:
-        """A line with the time, and indented ones."""
+        """Print a line with the time, followed by the indented details."""
         self._print([f"{time.strftime('%H:%M:%S')} {text}", *(f"    {each}" for each in details)])
 
     def reloading(self) -> None:
-        """As `HandlerObserver.reloading`."""
+        """Announce that the code is loaded again."""
         self._load_error = self._error = ""
         self.say("The code has changed, and is loaded again.")
 
     def output(self, lines: list[str]) -> None:
-        """As `HandlerObserver.output`. Lambda's runtimes separate the lines of one message with carriage returns."""
+        """Print the handler's output. Lambda's runtimes separate the lines of one message with carriage returns."""
         self._print(f"  | {part}" for line in lines for part in line.rstrip("\r").split("\r"))
 
     def not_loaded(self, error: HandlerError) -> None:
-        """As `HandlerObserver.not_loaded`. The same error is printed once."""
+        """Print why the handler cannot be loaded, unless that was just printed."""
         if str(error) != self._load_error:
             self._load_error = str(error)
             self.say(f"The handler cannot be loaded, so records wait: {error}", error.details[-DETAILS_MAX:])
 
     def calling(self, batch: RecordBatch) -> Callable[[bytes | HandlerError, float], None]:
-        """As `HandlerObserver.calling`."""
+        """Announce a batch, and return the function that prints its result."""
         self._load_error, name, records = "", f"Batch {next(self._numbers)}", batch.records
         if not self._quiet:
             more = [f"and {len(records) - RECORDS_SHOWN} more"] if len(records) > RECORDS_SHOWN else []
@@ -66,7 +66,7 @@ class Display:
         return partial(self._ended, name)
 
     def dropped(self, failure: Failure) -> None:
-        """The mapping has given up records."""
+        """Announce that the mapping has given up records."""
         why = f"after {counted(failure.attempts, 'call')}" if failure.condition == RETRIES_EXHAUSTED else "as too old"
         what = f"Dropped {counted(failure.size, 'record')} {why}" if failure.size else failure.error
         self.say(f"{what}; see trizone trigger failures.")
@@ -93,7 +93,7 @@ class Display:
 
 
 def _summary(record: Record) -> str:
-    """Such as "INSERT id=7"."""
+    """Summarise a record, such as "INSERT id=7"."""
     shown = orjson.loads(memoryview(record.json))
     key = (f"{name}={value}" for name, typed in shown["dynamodb"]["Keys"].items() for value in typed.values())
     return _cut(" ".join((shown["eventName"], *key)))

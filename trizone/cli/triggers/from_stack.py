@@ -26,7 +26,7 @@ from trizone.templates.stack import PENDING, StackScope, StackTemplate, Template
 def stack_triggers(
     arguments: argparse.Namespace, router: RouterClient, scratch: Path
 ) -> list[tuple[Handler, Subscription, str]]:
-    """Each with its function's logical id. Says what cannot run. Inline code is written to `scratch`."""
+    """Return each trigger with its function's logical id, and print which cannot run. Inline code goes to `scratch`."""
     try:
         found = list(_DeployedTemplate(arguments, router).triggers(scratch))
     except TemplateError as error:
@@ -88,7 +88,7 @@ class _DeployedTemplate:
         return replace(handler, timeout_s=function.timeout_s, variables=function.environment)
 
     def _subscription(self, mapping: dict[str, Any]) -> Subscription:
-        """One that names no mapping follows the table to its next stream, as after another deployment."""
+        """Subscribe to a mapping. For the current stream it gets no UUID, so that it follows a later one too."""
         table = table_of(mapping)
         is_current = self._stream(table) == mapping["EventSourceArn"]
         return Subscription(table, function_of(mapping), {}, None if is_current else mapping["UUID"])

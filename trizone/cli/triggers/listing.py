@@ -17,7 +17,7 @@ from trizone.local.terminal import RED, YELLOW, Styled, print_table
 
 
 def list_mappings(arguments: argparse.Namespace) -> None:
-    """With --json, each has Lambda's members and those of its status."""
+    """Print all mappings. With --json, each has Lambda's members and those of its status."""
     with connect(locate(arguments)).api() as router:
         client, found = MappingClient(router), []
         for mapping in _selected(client):
@@ -36,7 +36,7 @@ def list_mappings(arguments: argparse.Namespace) -> None:
 
 
 def list_failures(arguments: argparse.Namespace) -> None:
-    """With --json, they are as Lambda sends them to a destination."""
+    """Print the records that mappings have dropped. With --json, they are as Lambda sends them to a destination."""
     with connect(locate(arguments)).api() as router:
         client = MappingClient(router)
         mappings = _selected(client, arguments.name, arguments.function)
@@ -52,7 +52,7 @@ def list_failures(arguments: argparse.Namespace) -> None:
 
 
 def delete_mapping(arguments: argparse.Namespace) -> None:
-    """The options must fit exactly one."""
+    """Delete the one mapping that the options name."""
     with connect(locate(arguments)).api() as router:
         client = MappingClient(router)
         mapping, *others = found = _selected(client, arguments.name, arguments.function)
