@@ -5,10 +5,11 @@ A new API is a folder in `apis/` that defines an `Api`, and one entry in `apis/r
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from typing import Any, AnyStr, Final, Literal, Protocol, TypeAlias
 
 import msgspec
+import orjson
 
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.cluster.security.sigv4 import SERVICE
@@ -18,13 +19,30 @@ from trizone.router.context import RequestContext
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.router.http.request_weight import Weight
 from trizone.router.items.members import Members
-from trizone.router.plan import Plan
+from trizone.router.plan import Plan, Work
 from trizone.router.shapes.validation import OperationShape
 
 Planner: TypeAlias = Callable[[dict[str, Any], RequestContext], Plan]
 """Validates a request that has its operation's shape, and returns a plan. Raises ApiError."""
+Handler: TypeAlias = Callable[[dict[str, Any], RequestContext], Awaitable[dict[str, Any]]]
+"""Carries out a request that has its operation's shape, and returns the response's members. Raises ApiError."""
 
 _READING: Final = ("Get", "BatchGet", "TransactGet", "Query", "Scan", "Search", "Describe", "List")
+
+
+def deferred(handler: Handler, *, refresh: bool = False) -> Planner:
+    """Return a planner that leaves the whole request to `handler`, which runs as a task.
+
+    An injected fault strikes before the handler's checks; a planner's own checks come before the fault. With `refresh`,
+    the catalog is refreshed first, because the client's previous call may have gone to another router.
+    """
+
+    async def run(body: dict[str, Any], context: RequestContext) -> bytes:
+        if refresh:
+            await context.catalog.refresh()
+        return orjson.dumps(await handler(body, context))
+
+    return lambda body, context: Work(lambda: run(body, context))
 
 
 class OperationSpec(msgspec.Struct, frozen=True):

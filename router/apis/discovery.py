@@ -8,14 +8,14 @@ from importlib import import_module
 
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.router.access.permissions import on_table
-from trizone.router.api import OperationSpec
+from trizone.router.api import OperationSpec, deferred
 
 
 def specs_in(package: str) -> Mapping[str, OperationSpec]:
     """The `SPEC` of each module, by the operation's name: get_item.py is GetItem.
 
-    A module with only a `plan` belongs to DynamoDB's control plane, and needs the permission on the table that it
-    names.
+    A module with only a `plan` or a `handle` belongs to DynamoDB's control plane, and needs the permission on the table
+    that it names.
     """
     modules = {
         found.name.title().replace("_", ""): f"{package}.{found.name}"
@@ -24,6 +24,7 @@ def specs_in(package: str) -> Mapping[str, OperationSpec]:
 
     def load(name: str) -> OperationSpec:
         module = import_module(modules[name])
-        return getattr(module, "SPEC", None) or OperationSpec(module.plan, on_table)
+        spec: OperationSpec | None = getattr(module, "SPEC", None)
+        return spec or OperationSpec(getattr(module, "plan", None) or deferred(module.handle), on_table)
 
     return LazyMapping(modules, load)

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
-
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.scaling import find_target
 from trizone.dynamo.table import ScalingDimension, Table
@@ -27,7 +25,7 @@ async def find_replicated_table(name: str, context: RequestContext) -> Table:
     return table
 
 
-def describe_auto_scaling(table: Table, account_id: str) -> bytes:
+def describe_auto_scaling(table: Table, account_id: str) -> dict[str, Any]:
     """The response with the TableAutoScalingDescription."""
 
     def both(prefix: str, index: str, region: str) -> dict[str, Any]:
@@ -50,7 +48,7 @@ def describe_auto_scaling(table: Table, account_id: str) -> bytes:
         for region, status in replication_group(table)
     ]
     description = {"TableName": table.name, "TableStatus": table.status, "Replicas": replicas}
-    return orjson.dumps({"TableAutoScalingDescription": description})
+    return {"TableAutoScalingDescription": description}
 
 
 def _settings(table: Table, dimension: ScalingDimension, account_id: str) -> dict[str, Any]:

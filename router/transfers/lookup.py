@@ -6,8 +6,6 @@ import re
 from collections.abc import Callable
 from typing import Any, Final
 
-import orjson
-
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.dynamo.errors import ApiError, access_denied, unavailable, validation
 from trizone.router.context import RequestContext
@@ -54,7 +52,9 @@ async def jobs_of(kind: str, context: RequestContext) -> list[Job]:
     return [job for job in JOBS.all(context.catalog.topology.records).values() if job.kind == kind]
 
 
-def page_of(jobs: list[Job], body: dict[str, Any], member: str, summary: Callable[[Job], dict[str, Any]]) -> bytes:
+def page_of(
+    jobs: list[Job], body: dict[str, Any], member: str, summary: Callable[[Job], dict[str, Any]]
+) -> dict[str, Any]:
     """The response of a List operation, newest first. The token is a position, so it outlives its job."""
     size, token = body.get("MaxResults") or body.get("PageSize") or PAGE_SIZE, body.get("NextToken")
     if token is not None and not re.fullmatch("[0-9a-f]{112}", token):
@@ -62,4 +62,4 @@ def page_of(jobs: list[Job], body: dict[str, Any], member: str, summary: Callabl
     by_token = {job.details(Transfer).id.encode().hex().ljust(112, "0"): job for job in jobs}  # ListImports' minimum
     tokens = sorted((each for each in by_token if token is None or each < token), reverse=True)
     more = {"NextToken": tokens[size - 1]} if len(tokens) > size else {}
-    return orjson.dumps({member: [summary(by_token[each]) for each in tokens[:size]], **more})
+    return {member: [summary(by_token[each]) for each in tokens[:size]], **more}

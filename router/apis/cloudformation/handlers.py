@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-import orjson
-
 from trizone.router.apis.cloudformation import changes, descriptions
 from trizone.router.apis.cloudformation.request import Body, StackRequest
 from trizone.router.context import RequestContext
@@ -33,6 +31,6 @@ _HANDLERS: Final = {
 }
 
 
-async def handle(name: str, body: Body, context: RequestContext) -> bytes:
+async def handle(name: str, body: Body, context: RequestContext) -> Body:
     """The result as JSON. Raises ApiError."""
-    return orjson.dumps(await _HANDLERS[name](StackRequest(body, context)))
+    return await _HANDLERS[name](StackRequest(body, context))

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Any, Final
 
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.router.access.permissions import AccessRequest, Arns
-from trizone.router.api import Api, OperationSpec
+from trizone.router.api import Api, OperationSpec, deferred
 from trizone.router.apis.cloudformation import names
 from trizone.router.apis.cloudformation.protocol import QueryProtocol
 from trizone.router.apis.cloudformation.shapes import INPUTS, SERVICE
-from trizone.router.plan import Work
 from trizone.router.shapes.validation import compile_service
 
 PREFIX: Final = "cloudformation:"
@@ -20,7 +20,7 @@ PREFIX: Final = "cloudformation:"
 def _spec(name: str) -> OperationSpec:
     from trizone.router.apis.cloudformation.handlers import handle
 
-    return OperationSpec(lambda body, context: Work(lambda: handle(name, body, context)), _permissions)
+    return OperationSpec(deferred(partial(handle, name)), _permissions)
 
 
 def _permissions(action: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:

@@ -5,28 +5,22 @@ from __future__ import annotations
 from typing import Any
 
 import msgspec
-import orjson
 
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.dynamo.errors import validation
 from trizone.router.access.permissions import on_arn
-from trizone.router.api import OperationSpec
+from trizone.router.api import OperationSpec, deferred
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.transfers.lookup import find_job
 from trizone.router.transfers.transfer import BULK_PUT
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """Flag the job. Its worker stops at the next heartbeat, and written items stay."""
     arn = body["BulkOperationArn"]
-
-    async def run() -> bytes:
-        job_id, _ = await find_job(BULK_PUT, arn, context)
-        await context.catalog.changes.change_record(JOBS, job_id, _cancelling)
-        return orjson.dumps({"BulkOperationArn": arn, "BulkOperationStatus": "CANCELLING"})
-
-    return Work(run)
+    job_id, _ = await find_job(BULK_PUT, arn, context)
+    await context.catalog.changes.change_record(JOBS, job_id, _cancelling)
+    return {"BulkOperationArn": arn, "BulkOperationStatus": "CANCELLING"}
 
 
 def _cancelling(job: Job | None) -> Job:
@@ -35,4 +29,4 @@ def _cancelling(job: Job | None) -> Job:
     return msgspec.structs.replace(job, cancelling=True)
 
 
-SPEC = OperationSpec(plan, on_arn)
+SPEC = OperationSpec(deferred(handle), on_arn)

@@ -4,29 +4,22 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
-
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import unavailable
 from trizone.router.backups.descriptions import backup_details
 from trizone.router.backups.lookup import backup_arn
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.strong_reads import catch_up
 from trizone.router.tables.continuous_backups import find_backup_source
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """The backup has every write that was acknowledged before the request, and none sent after the response."""
-
-    async def run() -> bytes:
-        await context.catalog.refresh()
-        table = context.catalog.check_key(await find_backup_source(body["TableName"], context))
-        if not context.catalog.topology.enabled(Feature.ARCHIVE):
-            raise unavailable("Backups need the new version on every process: finish the upgrade, then try again")
-        await catch_up(table, context)
-        now = context.clock.wall()
-        key, backup = await context.catalog.archive.create_backup(table, body["BackupName"], now, context.random)
-        return orjson.dumps({"BackupDetails": backup_details(backup_arn(key, context), backup, "CREATING")})
-
-    return Work(run)
+    await context.catalog.refresh()
+    table = context.catalog.check_key(await find_backup_source(body["TableName"], context))
+    if not context.catalog.topology.enabled(Feature.ARCHIVE):
+        raise unavailable("Backups need the new version on every process: finish the upgrade, then try again")
+    await catch_up(table, context)
+    now = context.clock.wall()
+    key, backup = await context.catalog.archive.create_backup(table, body["BackupName"], now, context.random)
+    return {"BackupDetails": backup_details(backup_arn(key, context), backup, "CREATING")}

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
-
 from trizone.dynamo.errors import ApiError
 from trizone.router.apis.dynamodb.describe_table import counts
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.tables.global_tables import (
     check_empty_with_stream,
     describe_global_table,
@@ -20,26 +17,22 @@ from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_lookup import find_table
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """Make an empty table a global one, with replicas in all regions named."""
     name = body["GlobalTableName"]
     group = [replica["RegionName"] for replica in body["ReplicationGroup"] if "RegionName" in replica]
-
-    async def run() -> bytes:
-        try:
-            table = await find_table(name, context)
-        except ApiError as error:
-            raise table_not_there(name) from error
-        now = context.clock.wall()
-        made_global_table(table, group, context.region, context.catalog.regions, now)
-        items, _, _ = await counts(table, context)
-        check_empty_with_stream(table, items)
-        changed = await change_table(
-            lambda: find_table(name, context),
-            lambda newest: made_global_table(newest, group, context.region, context.catalog.regions, now),
-            context,
-        )
-        description = {**describe_global_table(changed, context.account_id), "GlobalTableStatus": "CREATING"}
-        return orjson.dumps({"GlobalTableDescription": description})
-
-    return Work(run)
+    try:
+        table = await find_table(name, context)
+    except ApiError as error:
+        raise table_not_there(name) from error
+    now = context.clock.wall()
+    made_global_table(table, group, context.region, context.catalog.regions, now)
+    items, _, _ = await counts(table, context)
+    check_empty_with_stream(table, items)
+    changed = await change_table(
+        lambda: find_table(name, context),
+        lambda newest: made_global_table(newest, group, context.region, context.catalog.regions, now),
+        context,
+    )
+    description = {**describe_global_table(changed, context.account_id), "GlobalTableStatus": "CREATING"}
+    return {"GlobalTableDescription": description}

@@ -4,20 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
-
 from trizone.dynamo.table import Table
 from trizone.router.access import resource_policies as policies
 from trizone.router.access.permissions import on_resource
-from trizone.router.api import OperationSpec
+from trizone.router.api import OperationSpec, deferred
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.tables.attachments import attachments_of, with_attachments
 from trizone.router.tables.resource_arn import find_governed
 from trizone.router.tables.table_changes import change_table
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """Delete the policy. A missing policy is an error only if a revision was expected."""
     removed: list[str] = []
 
@@ -27,11 +24,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         removed[:] = [policies.revision(attached)] if attached.resource_policy else []
         return with_attachments(table, body["ResourceArn"], resource_policy="")
 
-    async def run() -> bytes:
-        await change_table(lambda: find_governed(body["ResourceArn"], context), change, context)
-        return orjson.dumps({"RevisionId": removed[0]} if removed else {})
-
-    return Work(run)
+    await change_table(lambda: find_governed(body["ResourceArn"], context), change, context)
+    return {"RevisionId": removed[0]} if removed else {}
 
 
-SPEC = OperationSpec(plan, on_resource)
+SPEC = OperationSpec(deferred(handle), on_resource)

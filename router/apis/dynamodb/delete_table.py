@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
-
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.dynamo.errors import resource_in_use, table_not_found, validation
 from trizone.dynamo.table import Table
 from trizone.router.apis.dynamodb.describe_table import counts
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.tables.index_updates import check_table_can_go
 from trizone.router.tables.replicas import leaving, others
 from trizone.router.tables.strong import check_deletable
@@ -20,39 +17,35 @@ from trizone.router.tables.table_description import describe_deleted
 from trizone.router.tables.table_lookup import check_idle, find_table
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """Validate against the local catalog, then have auto-admin delete the table."""
+    table = await find_table(body["TableName"], context, restoring=True)
+    if table.loading != "import":  # deleting the table cancels an import
+        check_idle(table, "UPDATING")
+    if not context.catalog.key_refusal(table):
+        check_table_can_go(table, context.catalog.topology, context.clock.wall())
+    check_deletable(table)
+    if table.deletion_protection:
+        raise validation(
+            "Resource cannot be deleted as it is currently protected against deletion. "
+            "Disable deletion protection first."
+        )
+    if table.destination is not None:
+        from trizone.router.triggers.kinesis_destinations import drain
 
-    async def run() -> bytes:
-        table = await find_table(body["TableName"], context, restoring=True)
-        if table.loading != "import":  # deleting the table cancels an import
-            check_idle(table, "UPDATING")
-        if not context.catalog.key_refusal(table):
-            check_table_can_go(table, context.catalog.topology, context.clock.wall())
-        check_deletable(table)
-        if table.deletion_protection:
-            raise validation(
-                "Resource cannot be deleted as it is currently protected against deletion. "
-                "Disable deletion protection first."
-            )
-        if table.destination is not None:
-            from trizone.router.triggers.kinesis_destinations import drain
-
-            await drain(table, context)
-            if (await find_table(table.name, context)).id != table.id:
-                raise table_not_found(table.name)
-        items, size, _ = await counts(table, context)
-        now = context.clock.wall()
-        if others(table):  # the replicator tells the other regions, and then drops it
-            dropped = await change_table(
-                lambda: find_table(body["TableName"], context), lambda newest: _leaving(newest, now), context
-            )
-        else:
-            dropped = await _drop(table, context)
-        description = describe_deleted(dropped, context.region, context.account_id, now, items, size)
-        return orjson.dumps({"TableDescription": description})
-
-    return Work(run)
+        await drain(table, context)
+        if (await find_table(table.name, context)).id != table.id:
+            raise table_not_found(table.name)
+    items, size, _ = await counts(table, context)
+    now = context.clock.wall()
+    if others(table):  # the replicator tells the other regions, and then drops it
+        dropped = await change_table(
+            lambda: find_table(body["TableName"], context), lambda newest: _leaving(newest, now), context
+        )
+    else:
+        dropped = await _drop(table, context)
+    description = describe_deleted(dropped, context.region, context.account_id, now, items, size)
+    return {"TableDescription": description}
 
 
 def _leaving(table: Table, now: float) -> Table:

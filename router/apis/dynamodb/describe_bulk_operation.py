@@ -4,25 +4,18 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
-
 from trizone.router.access.permissions import on_arn
-from trizone.router.api import OperationSpec
+from trizone.router.api import OperationSpec, deferred
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.transfers.descriptions import describe_bulk_put
 from trizone.router.transfers.lookup import find_job
 from trizone.router.transfers.transfer import BULK_PUT
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """Describe the job, which outlives its table."""
-
-    async def run() -> bytes:
-        _, job = await find_job(BULK_PUT, body["BulkOperationArn"], context)
-        return orjson.dumps({"BulkOperationDescription": describe_bulk_put(job)})
-
-    return Work(run)
+    _, job = await find_job(BULK_PUT, body["BulkOperationArn"], context)
+    return {"BulkOperationDescription": describe_bulk_put(job)}
 
 
-SPEC = OperationSpec(plan, on_arn)
+SPEC = OperationSpec(deferred(handle), on_arn)

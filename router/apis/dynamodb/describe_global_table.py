@@ -4,18 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
-
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.tables.global_tables import describe_global_table, find_global_table
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """The regions of a global table."""
-
-    async def run() -> bytes:
-        table = await find_global_table(body["GlobalTableName"], context)
-        return orjson.dumps({"GlobalTableDescription": describe_global_table(table, context.account_id)})
-
-    return Work(run)
+    table = await find_global_table(body["GlobalTableName"], context)
+    return {"GlobalTableDescription": describe_global_table(table, context.account_id)}

@@ -7,8 +7,6 @@ import logging
 from collections.abc import Sequence
 from typing import Any
 
-import orjson
-
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.fan_out import fan_out
@@ -17,7 +15,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.router.backups.lookup import restore_summary
 from trizone.router.context import RequestContext
-from trizone.router.plan import Call, Plan, Work
+from trizone.router.plan import Call
 from trizone.router.tables.index_description import Counts
 from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import find_table, show_key_state
@@ -29,26 +27,22 @@ STATISTICS_SECONDS = 1.0
 _log = logging.getLogger(__name__)
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """The catalog's description, with the counts of all partitions."""
-
-    async def run() -> bytes:
-        table = await find_table(body["TableName"], context, restoring=True)
-        (items, size, local), derived = await asyncio.gather(counts(table, context), index_counts(table, context))
-        description = describe(
-            table,
-            context.region,
-            context.account_id,
-            context.clock.wall(),
-            items=items,
-            size=size,
-            indexes=local | derived,
-        )
-        show_warming(description, table, context.catalog.topology)
-        show_key_state(description, table, context)
-        return orjson.dumps({"Table": description | restore_summary(table, context)})
-
-    return Work(run)
+    table = await find_table(body["TableName"], context, restoring=True)
+    (items, size, local), derived = await asyncio.gather(counts(table, context), index_counts(table, context))
+    description = describe(
+        table,
+        context.region,
+        context.account_id,
+        context.clock.wall(),
+        items=items,
+        size=size,
+        indexes=local | derived,
+    )
+    show_warming(description, table, context.catalog.topology)
+    show_key_state(description, table, context)
+    return {"Table": description | restore_summary(table, context)}
 
 
 async def counts(table: Table, context: RequestContext) -> tuple[int, int, dict[str, Counts]]:

@@ -4,29 +4,20 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
-
 from trizone.dynamo.table import Precision
 from trizone.router.access.permissions import on_kinesis_destination
-from trizone.router.api import OperationSpec
+from trizone.router.api import OperationSpec, deferred
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.triggers.kinesis_destinations import PRECISION, enable
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """As in DynamoDB, a stream that cannot be used is no error here: the description shows it."""
     arn, configuration = body["StreamArn"], body.get("EnableKinesisStreamingConfiguration") or {}
-
-    async def run() -> bytes:
-        precision: Precision = configuration.get(PRECISION) or ""
-        table = await enable(body["TableName"], arn, precision, context)
-        answer = {"TableName": table.name, "StreamArn": arn, "DestinationStatus": "ENABLING"}
-        return orjson.dumps(
-            answer | {"EnableKinesisStreamingConfiguration": {PRECISION: precision} if precision else {}}
-        )
-
-    return Work(run)
+    precision: Precision = configuration.get(PRECISION) or ""
+    table = await enable(body["TableName"], arn, precision, context)
+    answer = {"TableName": table.name, "StreamArn": arn, "DestinationStatus": "ENABLING"}
+    return answer | {"EnableKinesisStreamingConfiguration": {PRECISION: precision} if precision else {}}
 
 
-SPEC = OperationSpec(plan, on_kinesis_destination)
+SPEC = OperationSpec(deferred(handle), on_kinesis_destination)

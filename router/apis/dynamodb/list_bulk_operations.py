@@ -5,16 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.transfers.descriptions import bulk_put_summary
 from trizone.router.transfers.lookup import jobs_of, page_of
 from trizone.router.transfers.transfer import BULK_PUT
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """The bulk operations of all tables."""
-
-    async def run() -> bytes:
-        return page_of(await jobs_of(BULK_PUT, context), body, "BulkOperationsSummaryList", bulk_put_summary)
-
-    return Work(run)
+    return page_of(await jobs_of(BULK_PUT, context), body, "BulkOperationsSummaryList", bulk_put_summary)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import orjson
+
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.transfers.descriptions import export_summary
@@ -20,6 +22,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         if name:
             table = context.catalog.topology.table_named(name)
             jobs = [job for job in jobs if table is not None and job.table == table.id]
-        return page_of(jobs, body, "ExportSummaries", export_summary)
+        return orjson.dumps(page_of(jobs, body, "ExportSummaries", export_summary))
 
     return Work(run)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import orjson
+
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.transfers.descriptions import import_summary
@@ -17,6 +19,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         jobs = [job for job in await jobs_of(IMPORT, context) if name in ("", job.subject)]
-        return page_of(jobs, body, "ImportSummaryList", import_summary)
+        return orjson.dumps(page_of(jobs, body, "ImportSummaryList", import_summary))
 
     return Work(run)

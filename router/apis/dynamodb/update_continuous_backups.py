@@ -5,33 +5,26 @@ from __future__ import annotations
 import logging
 from typing import Any
 
-import orjson
-
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.tables.continuous_backups import describe_backups, find_backup_source, with_recovery
 from trizone.router.tables.table_changes import change_table
 
 _log = logging.getLogger(__name__)
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """Store the setting for point-in-time recovery, and warn if it protects nothing."""
-
-    async def run() -> bytes:
-        changed = await change_table(
-            lambda: find_backup_source(body["TableName"], context),
-            lambda table: with_recovery(table, body["PointInTimeRecoverySpecification"]),
-            context,
+    changed = await change_table(
+        lambda: find_backup_source(body["TableName"], context),
+        lambda table: with_recovery(table, body["PointInTimeRecoverySpecification"]),
+        context,
+    )
+    if changed.recovery_days and (context.storage is None or context.storage.archive is None):
+        _log.warning(
+            "point-in-time recovery was enabled for table %s, but the cluster has no archive: "
+            "it keeps no backups and cannot restore the table",
+            changed.name,
         )
-        if changed.recovery_days and (context.storage is None or context.storage.archive is None):
-            _log.warning(
-                "point-in-time recovery was enabled for table %s, but the cluster has no archive: "
-                "it keeps no backups and cannot restore the table",
-                changed.name,
-            )
-        if changed.archived and not changed.recovery_days:
-            await context.catalog.archive.window(changed.id)  # the window ends now, even if it is enabled again at once
-        return orjson.dumps(await describe_backups(changed, context))
-
-    return Work(run)
+    if changed.archived and not changed.recovery_days:
+        await context.catalog.archive.window(changed.id)  # the window ends now, even if it is enabled again at once
+    return await describe_backups(changed, context)

@@ -4,30 +4,23 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
-
 from trizone.router.access.permissions import on_insights
-from trizone.router.api import OperationSpec
+from trizone.router.api import OperationSpec, deferred
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.tables.contributor_insights import find_index, summary, with_insights
 from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_lookup import find_unlocked_table
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """Enable or disable Contributor Insights for a table or global index."""
-
-    async def run() -> bytes:
-        now = context.clock.wall()
-        table = await change_table(
-            lambda: find_unlocked_table(body["TableName"], context),
-            lambda table: with_insights(table, body, now),
-            context,
-        )
-        return orjson.dumps(summary(table, find_index(table, body.get("IndexName")), now))
-
-    return Work(run)
+    now = context.clock.wall()
+    table = await change_table(
+        lambda: find_unlocked_table(body["TableName"], context),
+        lambda table: with_insights(table, body, now),
+        context,
+    )
+    return summary(table, find_index(table, body.get("IndexName")), now)
 
 
-SPEC = OperationSpec(plan, on_insights)
+SPEC = OperationSpec(deferred(handle), on_insights)

@@ -9,7 +9,6 @@ from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.scaling import capacity_owner, with_target
 from trizone.dynamo.table import ScalableTarget, ScalingDimension, Table
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.scaling.names import ROLE, metric_name, resource_id
 from trizone.router.scaling.replica_settings import describe_auto_scaling, find_replicated_table
 from trizone.router.scaling.settings import CONFIGURATION, bounded_target, with_policy
@@ -21,7 +20,7 @@ _WRITE: Final = "ProvisionedWriteCapacityAutoScalingUpdate"
 _READ: Final = "ProvisionedReadCapacityAutoScalingUpdate"
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """Apply all updates in one change of the table."""
 
     def change(table: Table) -> Table:
@@ -34,11 +33,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             changed = with_target(changed, dimension, _target(changed, dimension, update, now))
         return with_shared_changes(table, changed, now)
 
-    async def run() -> bytes:
-        table = await change_table(lambda: find_replicated_table(body["TableName"], context), change, context)
-        return describe_auto_scaling(table, context.account_id)
-
-    return Work(run)
+    table = await change_table(lambda: find_replicated_table(body["TableName"], context), change, context)
+    return describe_auto_scaling(table, context.account_id)
 
 
 def _updates(body: dict[str, Any]) -> Iterator[tuple[ScalingDimension, dict[str, Any] | None]]:

@@ -5,12 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 import msgspec
-import orjson
 
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.tables.replicas import with_shared_changes
 from trizone.router.tables.strong import NO_TIME_TO_LIVE
 from trizone.router.tables.table_changes import change_table
@@ -21,21 +19,17 @@ CHANGE_SECONDS_MIN = 1_860
 (DDB-TABLE-143)."""
 
 
-def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """Set or clear the time-to-live attribute."""
     wanted = body["TimeToLiveSpecification"]
-
-    async def run() -> bytes:
-        now = context.clock.wall()
-        await change_table(
-            lambda: find_unlocked_table(body["TableName"], context),
-            lambda table: with_shared_changes(table, changed_table(table, wanted, now), now),
-            context,
-        )
-        shown = {"Enabled": wanted["Enabled"], "AttributeName": wanted["AttributeName"]}
-        return orjson.dumps({"TimeToLiveSpecification": shown})
-
-    return Work(run)
+    now = context.clock.wall()
+    await change_table(
+        lambda: find_unlocked_table(body["TableName"], context),
+        lambda table: with_shared_changes(table, changed_table(table, wanted, now), now),
+        context,
+    )
+    shown = {"Enabled": wanted["Enabled"], "AttributeName": wanted["AttributeName"]}
+    return {"TimeToLiveSpecification": shown}
 
 
 def changed_table(table: Table, wanted: dict[str, Any], now: float) -> Table:

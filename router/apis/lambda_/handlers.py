@@ -2,31 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
-
-import orjson
 
 from trizone.cluster.catalog.mappings import MAPPINGS
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.dynamo.triggers.progress import MappingProgress
 from trizone.router.access.permissions import Arns
-from trizone.router.api import OperationSpec
+from trizone.router.api import Handler, OperationSpec, deferred
 from trizone.router.apis.lambda_ import options
 from trizone.router.apis.lambda_.options import Body
 from trizone.router.apis.lambda_.permissions import JUDGED_AS, on_mappings
 from trizone.router.apis.lambda_.shapes import invalid
 from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
+from trizone.router.plan import Plan
 from trizone.router.triggers import mappings, status
 from trizone.router.triggers.progress_table import ProgressTable
 
 PAGE_MAX: Final = 100
 """As on Lambda, whatever MaxItems says."""
-
-_Handler = Callable[[Body, RequestContext], Awaitable[Body]]
 
 
 def spec_of(name: str) -> OperationSpec:
@@ -35,15 +30,10 @@ def spec_of(name: str) -> OperationSpec:
     return OperationSpec(partial(_plan, _HANDLERS[name]), on_mappings, actions=actions)
 
 
-def _plan(handler: _Handler, body: Body, context: RequestContext) -> Plan:
+def _plan(handler: Handler, body: Body, context: RequestContext) -> Plan:
     if ("UUID" in body or "Resource" in body) and _is_under_policies(context):
         _named(body, context)  # the permissions come from this catalog, so a later one must not add the mapping
-
-    async def run() -> bytes:
-        await context.catalog.refresh()  # the client's previous call may have gone to another router
-        return orjson.dumps(await handler(body, context))
-
-    return Work(run)
+    return deferred(handler, refresh=True)(body, context)
 
 
 def _is_under_policies(context: RequestContext) -> bool:
@@ -142,7 +132,7 @@ def _arns(context: RequestContext) -> Arns:
     return Arns(context.region, context.account_id)
 
 
-_HANDLERS: Final[dict[str, _Handler]] = {
+_HANDLERS: Final[dict[str, Handler]] = {
     "CreateEventSourceMapping": _create,
     "ListEventSourceMappings": _list,
     "GetEventSourceMapping": _get,

@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
-from functools import partial
-
-import orjson
+from collections.abc import Iterator
 
 from trizone.router.access.permissions import AccessRequest, Arns
-from trizone.router.api import Api, OperationSpec
+from trizone.router.api import Api, OperationSpec, deferred
 from trizone.router.apis.scaling import changes, listings
 from trizone.router.apis.scaling.listings import Body
 from trizone.router.apis.scaling.protocol import ScalingProtocol
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
 from trizone.router.scaling.names import PREFIX, RESOURCE_ID, SERVICE, target_arn
 from trizone.router.shapes.model import model
 from trizone.router.shapes.validation import compile_service
@@ -36,14 +31,6 @@ _HANDLERS = {
 }
 
 
-def _plan(handler: Callable[[Body, RequestContext], Awaitable[Body]], body: Body, context: RequestContext) -> Plan:
-    async def run() -> bytes:
-        await context.catalog.refresh()  # the client's previous call may have gone to another router
-        return orjson.dumps(await handler(body, context))
-
-    return Work(run)
-
-
 def _permissions(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]:
     """A target changes its table's capacity, so registering one also needs the permission to do that."""
     if action.startswith(f"{PREFIX}Describe"):
@@ -64,5 +51,5 @@ SCALING = Api(
     SERVICE,
     ScalingProtocol(_TARGET),
     compile_service(model(__package__)["services"][_TARGET], PREFIX),
-    {name: OperationSpec(partial(_plan, handler), _permissions) for name, handler in _HANDLERS.items()},
+    {name: OperationSpec(deferred(handler, refresh=True), _permissions) for name, handler in _HANDLERS.items()},
 )
