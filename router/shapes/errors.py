@@ -102,12 +102,13 @@ def check_table_name(operation: str, name: str | None) -> None:
         return
     if name.startswith("arn:") and len(name) <= rules.ARN_LENGTH_MAX:
         return
-    errors = _name_errors(name, shortest)
+    errors = [failed(name, "tableName", constraint) for constraint in plain_name_constraints(name, shortest)]
+    # Operations on existing tables list the errors in reverse.
     raise constraints_failed(errors[::-1] if on_tables and operation != "CreateTable" else errors)
 
 
-def _name_errors(name: str, shortest: int) -> list[str]:
-    """A name's pattern error, then its length error. Operations on existing tables use the reverse order."""
+def plain_name_constraints(name: str, shortest: int) -> list[str]:
+    """Return the constraints that a table name fails: its pattern, then its length."""
     constraints = []
     if not _NAME.fullmatch(name) and (name or shortest > 1):
         constraints.append(f"Member must satisfy regular expression pattern: {rules.NAME_PATTERN}")
@@ -115,4 +116,4 @@ def _name_errors(name: str, shortest: int) -> list[str]:
         constraints.append(f"Member must have length greater than or equal to {shortest}")
     if len(name) > rules.NAME_LENGTH_MAX:
         constraints.append(f"Member must have length less than or equal to {rules.NAME_LENGTH_MAX}")
-    return [failed(name, "tableName", constraint) for constraint in constraints]
+    return constraints

@@ -13,7 +13,7 @@ from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.values import canonical_item
 from trizone.router.shapes import rules
-from trizone.router.shapes.errors import constraints_failed, failed
+from trizone.router.shapes.errors import constraints_failed, failed, plain_name_constraints
 
 _WRITES = frozenset({"PutItem", "UpdateItem", "DeleteItem"})
 ITEM_OPERATIONS = _WRITES | {"GetItem", "Query", "Scan", "SearchVectors"}
@@ -71,14 +71,7 @@ def name_constraints(name: str | None) -> list[str]:
         return []
     if name.startswith("arn:") and len(name) <= rules.ARN_LENGTH_MAX:
         return ["Invalid resource type" if _OTHER_RESOURCE.fullmatch(name) else _ARN_FORMAT]
-    constraints = []
-    if not re.fullmatch(rules.NAME_PATTERN, name):
-        constraints.append(f"Member must satisfy regular expression pattern: {rules.NAME_PATTERN}")
-    if len(name) < rules.TABLE_NAME_LENGTH_MIN:
-        constraints.append(f"Member must have length greater than or equal to {rules.TABLE_NAME_LENGTH_MIN}")
-    if len(name) > rules.NAME_LENGTH_MAX:
-        constraints.append(f"Member must have length less than or equal to {rules.NAME_LENGTH_MAX}")
-    return constraints
+    return plain_name_constraints(name, rules.TABLE_NAME_LENGTH_MIN)
 
 
 def _member_error(operation: str, body: dict[str, Any], errors: list[str]) -> ApiError:

@@ -16,7 +16,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from trizone.cluster.runtime.imports import LazyMapping
-from trizone.dynamo.errors import serialization
 from trizone.router.shapes import rules
 from trizone.router.shapes.batch_errors import BATCH_OPERATIONS, check_batch
 from trizone.router.shapes.errors import (
@@ -205,55 +204,40 @@ def _compile_blob(_compiler: _Compiler, name: str, _entry: dict[str, Any]) -> Sh
 
 def _compile_list(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
     member = compiler.shape(entry["member"])
-    member_check = member.check
-    collections = member.type in ("structure", "list", "map")
-    wanted = list if member.type == "list" else dict
-    tests = _length_tests(entry)
-    own = _gatherer(tests, lambda value: render(value))
-    java = f"java.util.List<{member.java.removeprefix('class ')}>"
-
-    def check(value: Any) -> bool:
-        if type(value) is not list:
-            raise wrong_collection(value, java)
-        holds = _passes(tests, value)
-        for element in value:
-            if element is None:
-                holds = False
-            elif collections and type(element) is not wanted:
-                raise wrong_member(element, member.type, member.java)
-            elif not member_check(element):
-                holds = False
-        return holds
-
-    def gather(value: Any, path: str, errors: list[str]) -> None:
-        own(value, path, errors)
-        for number, element in enumerate(value, 1):
-            if len(errors) >= ERRORS_MAX:
-                return
-            _gather_member(member, element, f"{path}.{number}.member", errors)
 
     def render(value: Any) -> str:
         return "[" + ", ".join(_render(member, element) for element in value) + "]"
 
-    return Shape(name, "list", java, check, gather, render)
+    return _collection(name, entry, member, f"java.util.List<{member.java.removeprefix('class ')}>", render)
 
 
 def _compile_map(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
     member = compiler.shape(entry["value"])
+    java = f"java.util.Map<java.lang.String, {member.java.removeprefix('class ')}>"
+
+    def render(value: Any) -> str:
+        return "{" + ", ".join(f"{key}={_render(member, element)}" for key, element in value.items()) + "}"
+
     if entry["value"] == "AttributeValue":
-        return _attribute_map(name, member)
+        return Shape(name, "map", java, _attribute_map_check(member, java), _nothing, render)
+    return _collection(name, entry, member, java, render)
+
+
+def _collection(name: str, entry: dict[str, Any], member: Shape, java: str, render: Callable[[Any], str]) -> Shape:
+    """Return the shape of a list or map whose elements have the shape `member`."""
+    is_list = entry["type"] == "list"
+    own_type: type[Any] = list if is_list else dict
     member_check = member.check
     collections = member.type in ("structure", "list", "map")
     wanted = list if member.type == "list" else dict
     tests = _length_tests(entry)
-    own = _gatherer(tests, lambda value: render(value))
-    java = f"java.util.Map<java.lang.String, {member.java.removeprefix('class ')}>"
+    own = _gatherer(tests, render)
 
     def check(value: Any) -> bool:
-        if type(value) is not dict:
-            raise wrong_collection(value, java) if type(value) is list else serialization("Unexpected field type")
+        if type(value) is not own_type:
+            raise wrong_collection(value, java)
         holds = _passes(tests, value)
-        for element in value.values():
+        for element in value if is_list else value.values():
             if element is None:
                 holds = False
             elif collections and type(element) is not wanted:
@@ -264,24 +248,23 @@ def _compile_map(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape
 
     def gather(value: Any, path: str, errors: list[str]) -> None:
         own(value, path, errors)
-        for key, element in value.items():
+        for key, element in enumerate(value, 1) if is_list else value.items():
             if len(errors) >= ERRORS_MAX:
                 return
-            _gather_member(member, element, f"{path}.{key}.member", errors)
+            if element is None:
+                errors.append(failed(None, f"{path}.{key}.member", "Member must not be null"))
+            else:
+                member.gather(element, f"{path}.{key}.member", errors)
 
-    def render(value: Any) -> str:
-        return "{" + ", ".join(f"{key}={_render(member, element)}" for key, element in value.items()) + "}"
-
-    return Shape(name, "map", java, check, gather, render)
+    return Shape(name, entry["type"], java, check, gather, render)
 
 
-def _attribute_map(name: str, member: Shape) -> Shape:
-    """A map of attribute values. This is a hot path, so it only checks that the values are objects."""
-    java = f"java.util.Map<java.lang.String, {member.java.removeprefix('class ')}>"
+def _attribute_map_check(member: Shape, java: str) -> Check:
+    """Return the check of a map of attribute values. It is a hot path, so it only checks that they are objects."""
 
     def check(value: Any) -> bool:
         if type(value) is not dict:
-            raise wrong_collection(value, java) if type(value) is list else serialization("Unexpected field type")
+            raise wrong_collection(value, java)
         for attribute, element in value.items():
             if type(element) is not dict:
                 if element is not None:
@@ -289,10 +272,7 @@ def _attribute_map(name: str, member: Shape) -> Shape:
                 value[attribute] = {}  # value validation then reports DynamoDB's error for an empty value
         return True
 
-    def render(value: Any) -> str:
-        return "{" + ", ".join(f"{key}={member.render(element)}" for key, element in value.items()) + "}"
-
-    return Shape(name, "map", java, check, _nothing, render)
+    return check
 
 
 def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
@@ -312,7 +292,7 @@ def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) ->
 
     def check(value: Any) -> bool:
         if type(value) is not dict:
-            raise wrong_collection(value, java) if type(value) is list else serialization("Unexpected field type")
+            raise wrong_collection(value, java)
         holds = True
         ignored: list[str] | None = None
         for member, content in value.items():
@@ -415,13 +395,6 @@ def _gatherer(tests: list[Test], render: Callable[[Any], str]) -> Gather:
         errors.extend(failed(render(value), path, constraint) for test, constraint in tests if not test(value))
 
     return gather
-
-
-def _gather_member(member: Shape, value: Any, path: str, errors: list[str]) -> None:
-    if value is None:
-        errors.append(failed(None, path, "Member must not be null"))
-    else:
-        member.gather(value, path, errors)
 
 
 def _enum_tests(name: str, entry: dict[str, Any]) -> list[Test]:
