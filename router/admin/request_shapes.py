@@ -11,7 +11,7 @@ from trizone.dynamo.table import KeySchema
 from trizone.dynamo.values import AttributeValue
 from trizone.router.items.members import equalities
 from trizone.router.partiql.parse import parse
-from trizone.router.partiql.planning import plan_select
+from trizone.router.partiql.planning import parts_of, plan_select
 from trizone.router.partiql.statements import Select
 
 _FUNCTIONS: Final[dict[type, str]] = {
@@ -39,13 +39,13 @@ class ReadShape(NamedTuple):
     @property
     def has_range(self) -> bool:
         """Whether the key condition has bounds, rather than only equalities and a prefix."""
-        parts = _parts(self.key_condition, tree.And) if self.key_condition else ()
+        parts = parts_of(self.key_condition, tree.And)
         return any(isinstance(each, tree.Between) or getattr(each, "operator", "=") != "=" for each in parts)
 
     @property
     def filter_equalities(self) -> list[str]:
         """The attributes that the filter fixes."""
-        parts = _parts(self.filter, tree.And) if self.filter else ()
+        parts = parts_of(self.filter, tree.And)
         plain = (each for each in parts if isinstance(each, tree.Compare) and not _is_nested(each))
         return sorted({name for each in plain for name, _ in equalities(each, self.values)})
 
@@ -74,22 +74,13 @@ def _is_nested(node: tree.Compare) -> bool:
     return any(isinstance(each, tree.Path) and len(each.steps) > 1 for each in (node.left, node.right))
 
 
-def _parts(node: tree.Node, kind: type[tree.And | tree.Or]) -> Iterator[tree.Node]:
-    waiting = [node]
-    while waiting:
-        if isinstance(node := waiting.pop(), kind):
-            waiting += (node.right, node.left)
-        else:
-            yield node
-
-
 def _text(node: tree.Node, *, is_inner: bool = False) -> str:
     """Lists of any length look the same, and so do the keys of a map, which are often values."""
     match node:
         case tree.Path(steps):
             return str(steps[0]) + "".join("[?]" if isinstance(each, int) else _member(each) for each in steps[1:])
         case tree.And() | tree.Or():
-            parts = dict.fromkeys(_text(each, is_inner=True) for each in _parts(node, type(node)))
+            parts = dict.fromkeys(_text(each, is_inner=True) for each in parts_of(node, type(node)))
             text = (" and " if isinstance(node, tree.And) else " or ").join(parts)
             return f"({text})" if is_inner and len(parts) > 1 else text
         case tree.Not(condition):

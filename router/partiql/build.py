@@ -11,6 +11,8 @@ from lark.visitors import Transformer_NonRecursive
 
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions.parser import MalformedError
+from trizone.dynamo.expressions.paths import check_apart
 from trizone.router.partiql import statements
 from trizone.router.partiql.conditions import Conditions, checked, unsupported_operator
 from trizone.router.partiql.faults import at
@@ -27,7 +29,7 @@ from trizone.router.partiql.terms import (
     Test,
     Tuple,
 )
-from trizone.router.partiql.updates import Updates, check_paths
+from trizone.router.partiql.updates import Updates
 
 OPERATORS_MAX = 300
 """As in an expression. It bounds how deep the trees are that evaluators walk."""
@@ -43,6 +45,8 @@ def build(syntax: Tree[Token], slots: Slots) -> tuple[statements.Statement, int]
     except VisitError as error:
         if isinstance(error.orig_exc, ApiError):
             raise error.orig_exc from None
+        if isinstance(error.orig_exc, MalformedError):
+            raise validation(str(error.orig_exc)) from None
         raise
     return cast(statements.Statement, statement), builder.parameters
 
@@ -154,14 +158,14 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         return cast(statements.Returning, f"{prefix}_{age.upper()}")
 
     def changes(self, parts: _Children) -> tree.Update:
-        check_paths(parts)
+        check_apart([action.path.steps for action in parts])
         return tuple(parts)
 
     def assignment(self, parts: _Children) -> tree.Action:
         return self._updates.assignment(parts[0], parts[2])
 
     def removal(self, parts: _Children) -> tree.Action:
-        return self._updates.removal(parts[0])
+        return tree.Remove(checked(parts[0].path))
 
     # --- conditions ---
 

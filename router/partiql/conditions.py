@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import cast
 
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree, types
-from trizone.dynamo.expressions.parser import MalformedError
 from trizone.dynamo.expressions.paths import check_depth, shown
 from trizone.router.partiql.faults import at, malformed
 from trizone.router.partiql.slots import Slots
@@ -56,19 +56,20 @@ _UNSUPPORTED_TYPES = {
 
 _MISSING = "MISSING must be compared using IS operator"
 
-_OPERANDS = {
+# Functions, with their numbers of operands.
+_CONDITION_FUNCTIONS = {
     "attribute_exists": 1,
     "attribute_not_exists": 1,
     "attribute_type": 2,
     "begins_with": 2,
     "contains": 2,
-    "size": 1,
 }
+_OPERAND_FUNCTIONS = {"size": 1}
 """How many operands each function takes."""
 
 
 class Conditions:
-    """Makes conditions; values go to `slots`. Methods raise ValidationException."""
+    """Makes conditions; values go to `slots`. Methods raise ValidationException or MalformedError."""
 
     def __init__(self, slots: Slots) -> None:
         self._slots = slots
@@ -138,9 +139,7 @@ class Conditions:
         if isinstance(term, Attribute):
             return checked(term.path)
         if isinstance(term, FunctionCall):
-            if term.name != "size":
-                raise _unrecognized(term)
-            _check_count(term)
+            check_call(term, _OPERAND_FUNCTIONS)
             argument = self.operand(term.arguments[0])
             self._require(argument, types.SIZED, "size")
             if isinstance(argument, tree.Size):
@@ -168,9 +167,7 @@ class Conditions:
         return self._slots.value(Scalar("S", kind, term.token))
 
     def _call(self, call: FunctionCall) -> tree.Condition:
-        if call.name not in _OPERANDS or call.name == "size":
-            raise _unrecognized(call)
-        _check_count(call)
+        check_call(call, _CONDITION_FUNCTIONS)
         first = call.arguments[0]
         if call.name == "attribute_exists":
             return tree.AttributeExists(self._path(call.name, first))
@@ -218,24 +215,25 @@ def unsupported_operator(operator: str) -> Exception:
 
 
 def checked(path: tree.Path) -> tree.Path:
-    """The path, after checking its depth."""
-    try:
-        check_depth(path.steps)
-    except MalformedError as fault:
-        raise validation(str(fault)) from None
+    """Return the path after checking its depth. Raises MalformedError."""
+    check_depth(path.steps)
     return path
 
 
-def _check_count(call: FunctionCall) -> None:
-    if len(call.arguments) != _OPERANDS[call.name]:
-        raise validation(
-            "Incorrect number of operands for operator or function; "
-            f"operator or function: {call.name}, number of operands: {len(call.arguments)}"
-        )
+def check_call(call: FunctionCall, operand_counts: Mapping[str, int]) -> None:
+    """Raise ValidationException unless the function is one of `operand_counts` and has that many operands."""
+    if call.name not in operand_counts:
+        raise validation(f"Unrecognized function: {call.name} at {at(call.token)}")
+    if len(call.arguments) != operand_counts[call.name]:
+        raise wrong_count(call.name, len(call.arguments))
 
 
-def _unrecognized(call: FunctionCall) -> Exception:
-    return validation(f"Unrecognized function: {call.name} at {at(call.token)}")
+def wrong_count(function: str, count: int) -> Exception:
+    """Return the error for an operator or function with the wrong number of operands."""
+    return validation(
+        "Incorrect number of operands for operator or function; "
+        f"operator or function: {function}, number of operands: {count}"
+    )
 
 
 def _check_distinct(operator: str, first: tree.Operand, *others: tree.Operand) -> None:

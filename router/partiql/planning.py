@@ -44,15 +44,11 @@ def item_key(
     where: tree.Condition | None, values: Sequence[AttributeValue], keys: KeySchema
 ) -> tuple[Item, tree.Condition | None] | None:
     """Split `where` into a complete key and the remaining condition; None if it does not give a complete key."""
-    rest = [] if where is None else list(conjuncts(where))
+    rest = list(parts_of(where, tree.And))
     key: Item = {}
     for name in keys.attributes:
-        found = next((node for node in rest if equated(node, name) is not None), None)
-        if found is None:
+        if (operand := _take_equated(rest, name)) is None:
             return None
-        rest.remove(found)
-        operand = equated(found, name)
-        assert isinstance(operand, tree.Value)
         key[name] = values[operand.slot]
     return key, joined(rest)
 
@@ -72,8 +68,8 @@ def plan_select(select: Select, values: Sequence[AttributeValue], keys: KeySchem
 
 def key_values(key_condition: tree.Condition, values: Sequence[AttributeValue], keys: KeySchema) -> Item:
     """The values that one of a reading's ranges equates key attributes with."""
-    operands = ((name, equated(node, name)) for node in conjuncts(key_condition) for name in keys.attributes)
-    return {name: values[operand.slot] for name, operand in operands if isinstance(operand, tree.Value)}
+    operands = ((name, equated(node, name)) for node in parts_of(key_condition, tree.And) for name in keys.attributes)
+    return {name: values[operand.slot] for name, operand in operands if operand is not None}
 
 
 def _read_by_key(where: tree.Condition, values: Sequence[AttributeValue], keys: KeySchema) -> ReadPlan | None:
@@ -81,8 +77,8 @@ def _read_by_key(where: tree.Condition, values: Sequence[AttributeValue], keys: 
     if branch is not None:
         ranges = [joined([*_equalities(keys, each), *branch.range]) for each in _distinct(branch.hashes, values)]
         return ReadPlan(_conditions(ranges), joined(branch.rest), keyed_filter=True)
-    for node in conjuncts(where):
-        branches = [_branch(part, keys) for part in disjuncts(node)] if isinstance(node, tree.Or) else []
+    for node in parts_of(where, tree.And):
+        branches = [_branch(part, keys) for part in parts_of(node, tree.Or)] if isinstance(node, tree.Or) else []
         found = [branch for branch in branches if branch is not None]
         if found and len(found) == len(branches):
             return ReadPlan(_union(found, values, keys), where)
@@ -91,15 +87,11 @@ def _read_by_key(where: tree.Condition, values: Sequence[AttributeValue], keys: 
 
 def _branch(condition: tree.Condition, keys: KeySchema) -> Branch | None:
     """The condition as a key condition and the rest, if it gives values for all partition keys."""
-    rest = list(conjuncts(condition))
+    rest = list(parts_of(condition, tree.And))
     equal: list[tree.Operand] = []
     for name in keys.hash:
-        found = next((node for node in rest if equated(node, name) is not None), None)
-        if found is None:
+        if (operand := _take_equated(rest, name)) is None:
             return _branch_of_in(rest, keys) if len(keys.hash) == 1 else None
-        rest.remove(found)
-        operand = equated(found, name)
-        assert operand is not None
         equal.append(operand)
     taken = _range(rest, keys)
     return Branch((tuple(equal),), taken, tuple(rest))
@@ -184,8 +176,7 @@ def _sorted(
     """The ranges in the order of their values of one partition key."""
 
     def value(condition: tree.Condition) -> AttributeValue:
-        operand = next(filter(None, (equated(node, by.attribute) for node in conjuncts(condition))))
-        assert isinstance(operand, tree.Value)
+        operand = next(filter(None, (equated(node, by.attribute) for node in parts_of(condition, tree.And))))
         return values[operand.slot]
 
     def compared(left: tree.Condition, right: tree.Condition) -> int:
@@ -197,23 +188,12 @@ def _sorted(
 # --- splitting and joining conditions ---
 
 
-def conjuncts(condition: tree.Condition) -> Iterator[tree.Condition]:
-    """The conditions that AND joins, in the order written."""
-    waiting = [condition]
+def parts_of(condition: tree.Condition | None, kind: type[tree.And | tree.Or]) -> Iterator[tree.Condition]:
+    """Yield the conditions that AND or OR joins, in the order written."""
+    waiting = [] if condition is None else [condition]
     while waiting:
         node = waiting.pop()
-        if isinstance(node, tree.And):
-            waiting += [node.right, node.left]
-        else:
-            yield node
-
-
-def disjuncts(condition: tree.Condition) -> Iterator[tree.Condition]:
-    """The conditions that OR joins, in the order written."""
-    waiting = [condition]
-    while waiting:
-        node = waiting.pop()
-        if isinstance(node, tree.Or):
+        if isinstance(node, kind):
             waiting += [node.right, node.left]
         else:
             yield node
@@ -227,11 +207,20 @@ def joined(conditions: Sequence[tree.Condition]) -> tree.Condition | None:
     return whole
 
 
-def equated(node: tree.Condition, name: str) -> tree.Operand | None:
+def _take_equated(conditions: list[tree.Condition], name: str) -> tree.Value | None:
+    """Remove the first condition that equates the attribute with a value, and return that value."""
+    for node in conditions:
+        if (operand := equated(node, name)) is not None:
+            conditions.remove(node)
+            return operand
+    return None
+
+
+def equated(node: tree.Condition, name: str) -> tree.Value | None:
     """The value that the condition says the attribute equals."""
     if isinstance(node, tree.Compare) and node.operator == "=":
         for one, other in ((node.left, node.right), (node.right, node.left)):
-            if _is_value(other) and isinstance(one, tree.Path) and one.steps == (name,):
+            if isinstance(other, tree.Value) and isinstance(one, tree.Path) and one.steps == (name,):
                 return other
     return None
 

@@ -8,7 +8,7 @@ from typing import TypeAlias
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.table import KeySchema
-from trizone.router.partiql.planning import conjuncts, disjuncts, equated, is_range_of
+from trizone.router.partiql.planning import equated, is_range_of, parts_of
 
 Span: TypeAlias = tuple[bytes, bytes]
 """Row keys from the first, inclusive, to the second, exclusive."""
@@ -23,7 +23,7 @@ class Spans:
         self._keys = keys
         self._bounds = bounds
         self._whole = bounds(key_condition)
-        self._partition_key = next(conjuncts(key_condition))
+        self._partition_key = next(parts_of(key_condition, tree.And))
 
     def matching(self, condition: tree.Condition | None) -> list[Span]:
         """Disjoint spans in ascending order. They hold every row that meets the condition, and may hold others."""
@@ -32,11 +32,11 @@ class Spans:
                 return [self._whole]
             case tree.And():
                 spans = [self._whole]
-                for part in conjuncts(condition):
+                for part in parts_of(condition, tree.And):
                     spans = _intersection(spans, self.matching(part))
                 return spans
             case tree.Or():
-                return _union(map(self.matching, disjuncts(condition)))
+                return _union(map(self.matching, parts_of(condition, tree.Or)))
             case tree.In(operand, choices):
                 return _union(self.matching(tree.Compare("=", operand, choice)) for choice in choices)
         return _intersection([self._whole], [self._of_comparison(condition)])

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree, types
-from trizone.dynamo.expressions.parser import MalformedError
-from trizone.dynamo.expressions.paths import check_apart
-from trizone.router.partiql.conditions import checked
+from trizone.router.partiql.conditions import check_call, checked, wrong_count
 from trizone.router.partiql.faults import at, malformed
 from trizone.router.partiql.slots import Slots
 from trizone.router.partiql.terms import (
@@ -26,7 +22,7 @@ _FUNCTIONS = {"list_append": 2, "if_not_exists": 2}
 
 
 class Updates:
-    """Makes actions; values go to `slots`. Methods raise ValidationException."""
+    """Makes actions; values go to `slots`. Methods raise ValidationException or MalformedError."""
 
     def __init__(self, slots: Slots) -> None:
         self._slots = slots
@@ -37,10 +33,6 @@ class Updates:
         if isinstance(term, FunctionCall) and term.name in ("set_add", "set_delete"):
             return self._set_function(path, term)
         return tree.Set(path, self._operand(term))
-
-    def removal(self, target: Attribute) -> tree.Action:
-        """`REMOVE target`."""
-        return tree.Remove(checked(target.path))
 
     def _set_function(self, path: tree.Path, call: FunctionCall) -> tree.Action:
         name = call.name.upper()
@@ -63,10 +55,7 @@ class Updates:
             case Attribute(path, _):
                 return checked(path)
             case Sum(unary=True):
-                raise validation(
-                    "Incorrect number of operands for operator or function; "
-                    f"operator or function: {term.operator}, number of operands: 1"
-                )
+                raise wrong_count(term.operator, 1)
             case Sum("+" | "-" as operator, left_term, right_term, _):
                 left, right = self._operand(left_term), self._operand(right_term)
                 self._require(left, types.NUMBER, operator)
@@ -81,14 +70,7 @@ class Updates:
         return self._slots.value(term)
 
     def _call(self, call: FunctionCall) -> tree.Operand:
-        count = _FUNCTIONS.get(call.name)
-        if count is None:
-            raise validation(f"Unrecognized function: {call.name} at {at(call.token)}")
-        if len(call.arguments) != count:
-            raise validation(
-                "Incorrect number of operands for operator or function; "
-                f"operator or function: {call.name}, number of operands: {len(call.arguments)}"
-            )
+        check_call(call, _FUNCTIONS)
         first, second = self._operand(call.arguments[0]), self._operand(call.arguments[1])
         if call.name == "if_not_exists":
             if not isinstance(first, tree.Path):
@@ -101,11 +83,3 @@ class Updates:
     def _require(self, operand: tree.Operand, allowed: frozenset[str], function: str) -> None:
         if isinstance(operand, tree.Value):
             self._slots.checks.append(types.operand_type(operand.slot, allowed, function))
-
-
-def check_paths(actions: Sequence[tree.Action]) -> None:
-    """Raises ValidationException if the paths of an update overlap."""
-    try:
-        check_apart([action.path.steps for action in actions])
-    except MalformedError as fault:
-        raise validation(str(fault)) from None
