@@ -23,6 +23,7 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import may_repeat, overloaded, unavailable
+from trizone.router.items.conditions import wire_action
 
 METHOD: Final = "Replicator/Strong"
 SWEEP_SECONDS: Final = 0.25
@@ -70,7 +71,7 @@ class JournalCalls:
             case storage_pb2.Writes(atomic=False):
                 self._write_all(call, operation, done)
             case PlainPut() | storage_pb2.Put() | storage_pb2.Update() | storage_pb2.Delete():
-                self._send(call, call.operation_id, _action(operation), lambda result: done(_reply(result)))
+                self._send(call, call.operation_id, wire_action(operation), lambda result: done(_reply(result)))
             case _:
                 return False
         return True
@@ -88,7 +89,7 @@ class JournalCalls:
 
     def _write_all(self, call: Call, writes: storage_pb2.Writes, done: Done) -> None:
         plain = zip(writes.keys, writes.items, writes.sizes, strict=False)
-        actions = [_action(PlainPut(*each) if each[1] else storage_pb2.Delete(key=each[0])) for each in plain]
+        actions = [wire_action(PlainPut(*each) if each[1] else storage_pb2.Delete(key=each[0])) for each in plain]
         actions += writes.actions
         results: dict[int, storage_pb2.ActionResult] = {}
 
@@ -154,14 +155,6 @@ class JournalCalls:
     async def _expire(self) -> None:
         late = self._clock.boottime() - 2 * SWEEP_SECONDS  # the owner's own answer says more
         self._fail([id_ for id_, each in self._pending.items() if each.deadline <= late])
-
-
-def _action(write: PlainPut | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete) -> storage_pb2.Action:
-    if isinstance(write, storage_pb2.Update):
-        return storage_pb2.Action(update=write)
-    if isinstance(write, storage_pb2.Delete):
-        return storage_pb2.Action(delete=write)
-    return storage_pb2.Action(put=write.message() if isinstance(write, PlainPut) else write)
 
 
 def _reply(result: storage_pb2.ActionResult) -> storage_pb2.Reply:

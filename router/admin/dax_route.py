@@ -6,10 +6,9 @@ import orjson
 
 from trizone.cluster.cache_routes import BUILT_IN_KEY, DAX_ACTIONS, PATH, SERVE_ACTION
 from trizone.dynamo.access.user import User
-from trizone.dynamo.errors import ApiError
 from trizone.router.access.credentials import KnownKey
 from trizone.router.access.guard import Guard
-from trizone.router.admin.routes import AdminRoute
+from trizone.router.admin.routes import AdminRoute, refuse_web_pages
 from trizone.router.context import RequestContext
 from trizone.router.http.messages import HttpRequest
 
@@ -20,8 +19,7 @@ def dax_route(context: RequestContext, guard: Guard | None) -> AdminRoute:
     async def serve(request: HttpRequest) -> bytes:
         from trizone.router.admin.dax_service import answer_cache
 
-        if b"origin" in request.headers or b"sec-fetch-site" in request.headers:
-            raise ApiError("AccessDeniedException", "Web pages cannot act as a cache")
+        refuse_web_pages(request, "act as a cache")
         return await answer_cache(request.target, request.body, context, guard)
 
     return AdminRoute(PATH, serve, is_prefix=True, methods=(b"PUT",), action=SERVE_ACTION)

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from trizone.cluster.catalog.mappings import HOST_PATH
-from trizone.dynamo.errors import ApiError
-from trizone.router.admin.routes import AdminRoute
+from trizone.router.admin.routes import AdminRoute, refuse_web_pages
 from trizone.router.http.messages import HttpRequest
 from trizone.router.triggers.service import RouterTriggers
 
@@ -13,8 +12,7 @@ def trigger_route(triggers: RouterTriggers) -> AdminRoute:
     """It reads streams and moves checkpoints, so like all routes under /trizone/ it is for admins."""
 
     async def serve(request: HttpRequest) -> bytes:
-        if b"origin" in request.headers or b"sec-fetch-site" in request.headers:
-            raise ApiError("AccessDeniedException", "Web pages cannot run triggers")
+        refuse_web_pages(request, "run triggers")
         return await triggers.serve(request.target, request.body)
 
     return AdminRoute(HOST_PATH, serve, is_prefix=True, methods=(b"PUT",))

@@ -6,6 +6,7 @@ from typing import Any
 
 import orjson
 
+from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import request_validation
 from trizone.dynamo.expressions.compile import Compiled
@@ -38,6 +39,19 @@ def wire_update(row: bytes, key: Item, compiled: Compiled, body: dict[str, Any])
     if compiled.values:
         update.values = orjson.dumps(compiled.values)
     return update
+
+
+def wire_action(
+    write: PlainPut | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete | storage_pb2.Check,
+) -> storage_pb2.Action:
+    """Wrap a write as an action of a transaction or a journal."""
+    if isinstance(write, storage_pb2.Update):
+        return storage_pb2.Action(update=write)
+    if isinstance(write, storage_pb2.Delete):
+        return storage_pb2.Action(delete=write)
+    if isinstance(write, storage_pb2.Check):
+        return storage_pb2.Action(check=write)
+    return storage_pb2.Action(put=write.message() if isinstance(write, PlainPut) else write)
 
 
 def check_return_values(body: dict[str, Any]) -> None:

@@ -29,15 +29,15 @@ class Page:
     __slots__ = (
         "_count",
         "_fetched_units",
-        "_items",
         "_last_key",
-        "_last_key_attributes",
         "_limited",
         "_rounded_size",
         "_scanned_count",
         "_size",
         "admitted",
         "bytes_left",
+        "items",
+        "last_key_attributes",
         "limit_left",
     )
 
@@ -45,7 +45,8 @@ class Page:
         self.limit_left = limit
         self._limited = limit > 0
         self.bytes_left = PAGE_BYTES_MAX
-        self._items: list[bytes] = []
+        self.items: list[bytes] = []
+        """The items as comma-separated JSON, in chunks by reply."""
         self._count = 0
         self._scanned_count = 0
         self._size = 0
@@ -53,12 +54,13 @@ class Page:
         self._rounded_size = 0
         self.admitted = False
         """A partition has served part of the page, so no other may throttle it."""
-        self._last_key = self._last_key_attributes = b""
+        self._last_key = self.last_key_attributes = b""
+        """The last row's key, and the same as JSON, if its partition may have more rows; otherwise empty."""
 
     def add(self, reply: storage_pb2.QueryReply) -> bool:
         """Add a partition's rows. Returns True if the page is full."""
         if items := reply.items:  # each access copies the bytes
-            self._items.append(items)
+            self.items.append(items)
         self._count += reply.count
         self._scanned_count += reply.scanned_count
         self._size += reply.size
@@ -66,7 +68,7 @@ class Page:
         read = self._size + self._fetched_units * READ_UNIT_SIZE
         self.bytes_left = max(1, PAGE_BYTES_MAX - read)  # the next partition gives at least one row
         self.admitted = True
-        self._last_key, self._last_key_attributes = reply.last_key, reply.last_key_attributes
+        self._last_key, self.last_key_attributes = reply.last_key, reply.last_key_attributes
         if self._limited:
             self.limit_left -= reply.scanned_count
             if self.limit_left <= 0:
@@ -76,7 +78,7 @@ class Page:
     def end_in(self, keys: QueryRange) -> None:
         """Omit the last key if no row of the range can follow it."""
         if self._last_key and keys.ends_at(self._last_key):
-            self._last_key_attributes = b""
+            self.last_key_attributes = b""
 
     def round_up(self) -> None:
         """Charge the rows since the last call as a read of their own: whole units, and at least one."""
@@ -84,24 +86,14 @@ class Page:
         self.bytes_left = max(1, self.bytes_left - (self._rounded_size - self._size))
         self._size = self._rounded_size
 
-    @property
-    def items(self) -> list[bytes]:
-        """The items as comma-separated JSON, in chunks by reply."""
-        return self._items
-
-    @property
-    def last_key_attributes(self) -> bytes:
-        """The last row's key as JSON if its partition may have more rows; otherwise empty."""
-        return self._last_key_attributes
-
     def body(self, request: Mapping[str, Any], target: ReadTarget) -> bytes:
         """The answer's body."""
         parts = [b'{"Count":%d' % self._count]
         if request.get("Select") != "COUNT":
-            parts += (b',"Items":[', b",".join(self._items), b"]")
+            parts += (b',"Items":[', b",".join(self.items), b"]")
         parts.append(b',"ScannedCount":%d' % self._scanned_count)
-        if self._last_key_attributes:
-            parts += (b',"LastEvaluatedKey":', self._last_key_attributes)
+        if self.last_key_attributes:
+            parts += (b',"LastEvaluatedKey":', self.last_key_attributes)
         parts += (self.consumed(request, target), b"}")
         return b"".join(parts)
 

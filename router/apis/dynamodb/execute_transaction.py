@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, transaction_canceled, validation
 from trizone.dynamo.keys import row_key
 from trizone.dynamo.reasons import Reason
@@ -18,6 +17,7 @@ from trizone.router.apis.dynamodb.transact_write_items import identity_of, paylo
 from trizone.router.consumed import body_of, is_brief
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
+from trizone.router.items.conditions import wire_action
 from trizone.router.items.statement_members import statement_items
 from trizone.router.items.statement_reads import projection_of, row_of
 from trizone.router.items.statement_writes import DUPLICATE, StatementWrite, write_of
@@ -149,7 +149,8 @@ def _plan_writes(
         except ApiError as error:
             _sort_out(index, error, invalid)
     members = [
-        TransactionAction(index, each.table, each.key, each.row, _action(each)) for index, each in writes.items()
+        TransactionAction(index, each.table, each.key, each.row, wire_action(each.operation))
+        for index, each in writes.items()
     ]
     check_items_once(members)
     raise_invalid(len(statements), invalid)
@@ -170,18 +171,6 @@ def _plan_writes(
 def _write(each: _Statement, table: Table) -> StatementWrite:
     assert not isinstance(each.statement, Select)
     return write_of(each.statement, each.values, table, each.body)
-
-
-def _action(write: StatementWrite) -> storage_pb2.Action:
-    match write.operation:
-        case storage_pb2.Put():
-            return storage_pb2.Action(put=write.operation)
-        case storage_pb2.Update():
-            return storage_pb2.Action(update=write.operation)
-        case storage_pb2.Delete():
-            return storage_pb2.Action(delete=write.operation)
-        case storage_pb2.Check():
-            return storage_pb2.Action(check=write.operation)
 
 
 def _with_duplicates(error: ApiError, writes: dict[int, StatementWrite]) -> ApiError:
