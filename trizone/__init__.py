@@ -5,6 +5,7 @@ for the name `trizone.cluster.Cluster`. See docs/using/public-interface.md. The 
 
     __main__  in_process  faults  triggers  stacks  streams  errors the public interface, with pytest_plugin
     cli  console  scenario  launcher  handlers  client  local       the tools behind it
+    loading  backfill  backup                                       the engines that move data for those tools
     single_process  suites                                          the test server, and existing suites on it
     router  storagenode  autoadmin  replicator                      the services, which never import each other
     formats  cluster                                                what they share

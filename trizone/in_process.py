@@ -15,15 +15,14 @@ from concurrent.futures import Future
 from functools import cached_property
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar, get_type_hints
+from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar
 
-import msgspec
 import uvloop
 
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.cluster.cache_settings import CacheSettings
-from trizone.cluster.configuration import ADVISE_VARIABLE, implied_by, problem_text
+from trizone.cluster.configuration import ADVISE_VARIABLE
 from trizone.cluster.ids import zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork
 from trizone.cluster.runtime.clock import AdvancingClock
@@ -38,11 +37,17 @@ from trizone.cluster.settings import (
 )
 from trizone.cluster.system.processes import raise_small_file_limit
 from trizone.cluster.system.sockets import hold_port
-from trizone.dynamo.throughput_limits import ThrottlingPolicy
 from trizone.errors import CommandError, RefusedError
 from trizone.faults import Faults
 from trizone.launcher.advancing import advance_clock
-from trizone.launcher.services import KEY_SETTINGS, Services
+from trizone.launcher.observable_settings import (
+    ADMIN_SETTINGS,
+    DAX_SETTINGS,
+    NODE_SETTINGS,
+    ROUTER_SETTINGS,
+    checked_among,
+)
+from trizone.launcher.services import Services
 from trizone.local import own_clusters
 from trizone.local.progress import print_progress_to_stderr
 from trizone.local.temporary import temporary_folder
@@ -56,41 +61,10 @@ if TYPE_CHECKING:
 
 __all__ = ["Cluster"]
 
-START_S = 10.0
-STOP_S = 10.0
-EXCHANGE_S = 0.1
+START_TIMEOUT_S = 10.0
+STOP_TIMEOUT_S = 10.0
+EXCHANGE_INTERVAL_S = 0.1
 """Shorter than a real replicator's interval, so that a test gets its global table sooner."""
-ROUTER_SETTINGS = (
-    "account_id",
-    "index_wait_seconds",
-    "retry_seconds",
-    "archive",
-    "export_needs_recovery",
-    "incremental_export_seconds_min",
-    "s3_endpoint",
-    "s3_region",
-    "s3_access_key_id",
-    "s3_secret_access_key",
-    "lambda_endpoint",
-    "kinesis_endpoint",
-    "trigger_access_key_id",
-    "trigger_secret_access_key",
-    "inaccessible_status_delay",
-    *KEY_SETTINGS,
-)
-NODE_SETTINGS = ("item_collection_bytes_max", "stream_retention", "stream_shard_seconds", "ttl_sweep_interval")
-ADMIN_SETTINGS = (
-    *(name for name in ThrottlingPolicy.__struct_fields__ if name != "mode"),
-    "stream_retention",
-    "deleted_tables_kept",
-    "partition_bytes",
-    "partitions_per_table",
-    "partitions_per_table_max",
-    "splits_at_once",
-    "split_interval",
-    "warm_throughput_delay",
-)
-DAX_SETTINGS = ("dax_bytes_max", "dax_record_ttl", "dax_query_ttl", "dax_refresh_delay")
 _Result = TypeVar("_Result")
 _NOT_RUNNING = "the cluster is not running; use it as a context manager"
 
@@ -101,13 +75,22 @@ class Cluster:
         with Cluster() as cluster:
             client = boto3.client("dynamodb", endpoint_url=cluster.endpoint, ...)
 
-    Also an asynchronous context manager.
-    With `credentials`, an access key and its secret, requests must be signed with them; otherwise signatures are not
-    checked. `settings` accepts those of docs/running/configuration.md that a client can observe: `ROUTER_SETTINGS`,
-    `NODE_SETTINGS` and `ADMIN_SETTINGS`. Each of the `other_regions` is a further such cluster, for global tables.
-    It starts empty, or with the tables of the folder `seed`; `start` raises ValueError for a bad one.
-    `encrypt` encrypts all tables with a temporary key, or with the keys of a file from `trizone key create`.
-    `dax` starts a cache for DAX clients in `region`, which takes the `DAX_SETTINGS`.
+    It is also an asynchronous context manager. Methods that need the running cluster raise RuntimeError otherwise.
+
+    Args:
+        region: The region of `endpoint`, in which the methods act unless they take another.
+        auto_admins: The number of members of the control plane: 1 or 3.
+        credentials: An access key and its secret, with which requests must be signed. Without them, signatures are not
+            checked.
+        settings: Those settings of docs/running/configuration.md that a client can observe: `ROUTER_SETTINGS`,
+            `NODE_SETTINGS`, `ADMIN_SETTINGS` and, with `dax`, `DAX_SETTINGS`.
+        other_regions: Each is a further such cluster, for global tables.
+        seed: A folder with the tables that the cluster has after `start` and `reset`.
+        encrypt: True encrypts all tables with a temporary key. A path names a file from `trizone key create`.
+        dax: Whether to start a cache for DAX clients in `region`.
+
+    Raises:
+        ValueError: An argument or setting is invalid. `start` raises it for a bad seed.
     """
 
     def __init__(
@@ -130,10 +113,10 @@ class Cluster:
         settings, known = settings or {}, dict.fromkeys(ROUTER_SETTINGS + NODE_SETTINGS + ADMIN_SETTINGS + DAX_SETTINGS)
         if unknown := settings.keys() - known:
             raise ValueError(f"{min(unknown)!r} cannot be set; the settings are {', '.join(known)}")
-        self._router_settings = _checked(settings, ROUTER_SETTINGS, RouterSettings)
-        self._admin_settings = _checked(settings, ADMIN_SETTINGS, AutoAdminSettings)
-        self._node_settings = _checked(settings, NODE_SETTINGS, StorageNodeSettings)
-        self._dax_settings = _checked(settings, DAX_SETTINGS, CacheSettings)
+        self._router_settings = checked_among(settings, ROUTER_SETTINGS, RouterSettings)
+        self._admin_settings = checked_among(settings, ADMIN_SETTINGS, AutoAdminSettings)
+        self._node_settings = checked_among(settings, NODE_SETTINGS, StorageNodeSettings)
+        self._dax_settings = checked_among(settings, DAX_SETTINGS, CacheSettings)
         if self._dax_settings and not dax:
             raise ValueError(f"the setting {min(self._dax_settings)} needs dax=True")
         self._has_dax = dax
@@ -160,7 +143,7 @@ class Cluster:
         self._thread: threading.Thread | None = None
         self._started: Future[str] = Future()
         self._addresses: dict[str, str] = {}
-        self._turn = asyncio.Lock()
+        self._command_lock = asyncio.Lock()
         self._stack = contextlib.AsyncExitStack()
         self._reporting = contextlib.ExitStack()
         self._clock = AdvancingClock()
@@ -184,7 +167,7 @@ class Cluster:
 
     @property
     def faults(self) -> Faults:
-        """Injects faults. See docs/using/faults.md."""
+        """The object that injects faults into `region`. See docs/using/faults.md."""
         return self.faults_in(self.region)
 
     def faults_in(self, region: str) -> Faults:
@@ -193,7 +176,7 @@ class Cluster:
 
     @cached_property
     def triggers(self) -> Triggers:
-        """Calls functions with the changes of tables. See docs/using/your-tests.md."""
+        """The object that calls your functions with the changes of tables. See docs/using/your-tests.md."""
         from trizone.triggers import Triggers
 
         return Triggers(self._router_client, self._with_triggers)
@@ -268,7 +251,17 @@ class Cluster:
     ) -> DeployedStack:
         """Create or update a stack in `region`, as `trizone stack deploy` does.
 
-        Raises ValueError if it fails, or would delete a table with items without `delete_items`.
+        Args:
+            template: A CloudFormation, SAM or Serverless template, or a CDK output folder.
+            name: The stack's name. By default it follows from the template.
+            parameters: The values of the template's parameters.
+            stage: The stage of a Serverless project.
+            cdk_stack: Which stack of a CDK output folder to deploy.
+            delete_items: Whether a table that has items may be deleted or replaced.
+
+        Raises:
+            ValueError: The deployment failed, or would delete items without `delete_items`.
+            TypeError: `parameters` is not a mapping of texts, numbers and booleans.
         """
         from trizone.client.stacks import StackClient, StackSource
         from trizone.templates.parameters import as_text
@@ -294,7 +287,10 @@ class Cluster:
         return self._clock.wall()
 
     def reset(self) -> None:
-        """Start over without tokens, faults, triggers, stacks or tables but the seed's. Clients stay valid."""
+        """Return to the state after `start`: no tables but the seed's, and no tokens, faults, triggers or stacks.
+
+        The endpoint stays the same, so clients remain valid.
+        """
         self._reporting.close()
         self._command(self._replace_services)
         self._load_seed()
@@ -303,6 +299,7 @@ class Cluster:
         self._report_usage()
 
     def _report_usage(self) -> None:
+        """Forward each request's usage to `trizone design advise`, if that command has started this process."""
         if address := os.environ.get(ADVISE_VARIABLE):
             from trizone.client.usage_watch import forwarding
 
@@ -328,6 +325,8 @@ class Cluster:
         return self._on_loop(lambda: use(self._services.router.triggers))
 
     def _on_loop(self, function: Callable[[], _Result]) -> _Result:
+        """Call `function` on the cluster's thread, which owns the services' state, and return its result."""
+
         async def work() -> _Result:
             return function()
 
@@ -349,7 +348,7 @@ class Cluster:
         raise_small_file_limit()
         self._thread = threading.Thread(target=self._main, name="trizone", daemon=True)
         self._thread.start()
-        self._endpoint = self._started.result(START_S * len(self.regions))
+        self._endpoint = self._started.result(START_TIMEOUT_S * len(self.regions))
         try:
             self._load_seed()
             self._report_usage()
@@ -365,28 +364,28 @@ class Cluster:
             with contextlib.suppress(RuntimeError):  # the loop has ended by itself
                 self._loop.call_soon_threadsafe(self._stop.set)
         if self._thread is not None:
-            self._thread.join(STOP_S)
+            self._thread.join(STOP_TIMEOUT_S)
 
     def __enter__(self) -> Self:
-        """Start."""
+        """Start the cluster."""
         self.start()
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Stop."""
+        """Stop the cluster and remove its data."""
         self.close()
 
     async def __aenter__(self) -> Self:
-        """Start."""
+        """Start the cluster without blocking the caller's event loop."""
         await asyncio.to_thread(self.start)
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Stop."""
+        """Stop the cluster without blocking the caller's event loop."""
         await asyncio.to_thread(self.close)
 
     def _command(self, work: Callable[[], Awaitable[_Result]]) -> _Result:
@@ -395,7 +394,7 @@ class Cluster:
             raise RuntimeError(_NOT_RUNNING)
 
         async def in_turn() -> _Result:
-            async with self._turn:
+            async with self._command_lock:
                 return await work()
 
         return asyncio.run_coroutine_threadsafe(in_turn(), self._loop).result()
@@ -429,12 +428,13 @@ class Cluster:
             self._started.set_result(f"http://{self._addresses[self.region]}")
             await self._stop.wait()
         finally:
-            async with self._turn:
+            async with self._command_lock:
                 if self._cache is not None:
                     await self._cache.stop()
                 await self._stack.aclose()
 
     async def _replace_services(self) -> None:
+        """Stop any running services, delete their data, and start new ones in every region."""
         await self._stack.aclose()
         if self._needs_key:
             from trizone.cluster.encryption.key_file import create_key_file
@@ -448,7 +448,7 @@ class Cluster:
 
     async def _start_region(self, region: str, network: MemoryNetwork) -> Services:
         peers = tuple(f"{other}=replicator.{other}:7000" for other in self.regions if other != region)
-        replicator = {"listen": f"replicator.{region}:7000", "peers": peers, "exchange_interval": EXCHANGE_S}
+        replicator = {"listen": f"replicator.{region}:7000", "peers": peers, "exchange_interval": EXCHANGE_INTERVAL_S}
         replicators = (replicator["listen"],) if peers else ()
         services = Services(
             region,
@@ -468,14 +468,3 @@ class Cluster:
             **self._node_settings,
         )
         return await self._stack.enter_async_context(services)
-
-
-def _checked(settings: Mapping[str, Any], names: tuple[str, ...], kind: type) -> dict[str, Any]:
-    """Return the settings among `names`, checked against the settings class `kind`. Raises ValueError."""
-    checked = {}
-    for name in settings.keys() & names:
-        try:
-            checked[name] = msgspec.convert(settings[name], get_type_hints(kind, include_extras=True)[name])
-        except msgspec.ValidationError as error:
-            raise ValueError(f"the setting {name} cannot be {settings[name]!r}: {problem_text(str(error))}") from None
-    return checked | implied_by(checked)

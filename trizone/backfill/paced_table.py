@@ -9,9 +9,9 @@ from typing import Any, Final
 
 from trizone.backfill.changes import ChangePlanner, GuardedChange, LackingInputError, UnconvertibleError
 from trizone.backfill.checkpoint import ItemOutcome
+from trizone.client.dynamo_client import THROTTLED
 from trizone.client.endpoint_client import EndpointClient, EndpointError, reported_units, rough_size
 from trizone.client.paced_scan import SharedBucket, paced_pages
-from trizone.client.router_client import THROTTLED
 from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.capacity import read_units
 from trizone.dynamo.errors import ApiError

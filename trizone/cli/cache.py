@@ -108,7 +108,7 @@ def _dax_url(text: str) -> Endpoint:
 def _control(arguments: argparse.Namespace) -> None:
     from trizone.cache.control import CacheCommand, dax_signature, send_command
     from trizone.cli.report import print_json
-    from trizone.client.router_client import trusting
+    from trizone.client.dynamo_client import trusting
 
     def variable(name: str) -> str:
         return os.environ.get(f"AWS_{name}", "").strip()

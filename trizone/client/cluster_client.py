@@ -13,8 +13,9 @@ from typing import Any, TypeVar
 from google.protobuf.message import DecodeError
 
 from trizone.client import replicators
+from trizone.client.dynamo_client import UNSIGNED
 from trizone.client.operator_access import operator_transport, settings_in, typed_errors
-from trizone.client.router_client import UNSIGNED, RouterClient, client_error
+from trizone.client.router_client import RouterClient, client_error
 from trizone.client.status_model import Status, status_of
 from trizone.client.target import Endpoint, SettingsFiles, Target, needs_settings, parse_endpoint
 from trizone.client.users import UsersClient, key_file_of

@@ -23,7 +23,7 @@ from typing import Any, Final, TypeAlias
 import orjson
 
 from trizone.client.target import Endpoint
-from trizone.cluster.security import signing
+from trizone.cluster.security.signing import SigningKey, signed_headers
 from trizone.cluster.security.sigv4 import SERVICE
 from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.errors import ApiError, decode_error, unavailable, validation
@@ -230,9 +230,9 @@ class DynamoClient:
 
         Raises ApiError for an error response, and OSError or HTTPException if the response is lost or corrupted.
         """
-        environment, target = ChainMap(dict(self.variables), os.environ), headers.get("x-amz-target", "")
-        signed = signed_headers(self.endpoint.address, path, environment, method, body, target, service)
-        connection.request(method, path, body or None, headers | signed)
+        if key := signing_key_in(ChainMap(dict(self.variables), os.environ), service):
+            headers = signed_headers(key, time.time(), method, path, {"host": self.endpoint.address, **headers}, body)
+        connection.request(method, path, body or None, headers)
         response = connection.getresponse()
         content = response.read()
         # The checksum covers the bytes as they were sent. http.client asks for no compression, and undoes none.
@@ -278,28 +278,12 @@ def _variable(environment: Mapping[str, str], name: str) -> str:
     return value
 
 
-def signed_headers(
-    host: str,
-    path: str,
-    environment: Mapping[str, str],
-    method: str = "GET",
-    body: bytes = b"",
-    target: str = "",
-    service: str = SERVICE,
-) -> dict[str, str]:
-    """Return the headers that sign a request with Signature Version 4, or none if there are no credentials."""
-    key, secret = (
-        _variable(environment, "AWS_ACCESS_KEY_ID"),
-        environment.get("AWS_SECRET_ACCESS_KEY", "").strip("\r\n"),
-    )
+def signing_key_in(environment: Mapping[str, str], service: str = SERVICE) -> SigningKey | None:
+    """Return the credentials and region of AWS's environment variables, or None without a key. Raises SetupError."""
+    key = _variable(environment, "AWS_ACCESS_KEY_ID")
+    secret = environment.get("AWS_SECRET_ACCESS_KEY", "").strip("\r\n")
     if not key or not secret:
-        return {}
-    headers = {"host": host}
-    if token := _variable(environment, "AWS_SESSION_TOKEN"):
-        headers["x-amz-security-token"] = token
-    if target:
-        headers["x-amz-target"] = target
+        return None
+    token = _variable(environment, "AWS_SESSION_TOKEN")
     region = _variable(environment, "AWS_REGION") or _variable(environment, "AWS_DEFAULT_REGION") or "us-east-1"
-    return signing.signed_headers(
-        signing.SigningKey(key, secret, region, service), time.time(), method, path, headers, body
-    )
+    return SigningKey(key, secret, region, service, token)

@@ -10,13 +10,7 @@ from typing import Any, Final, TypeVar, get_type_hints
 
 import msgspec
 
-from trizone.client.dynamo_client import STREAM_OPERATIONS as STREAM_OPERATIONS
-from trizone.client.dynamo_client import THROTTLED as THROTTLED
-from trizone.client.dynamo_client import UNSIGNED as UNSIGNED
 from trizone.client.dynamo_client import DynamoClient
-from trizone.client.dynamo_client import error_in as error_in
-from trizone.client.dynamo_client import signed_headers as signed_headers
-from trizone.client.dynamo_client import trusting as trusting
 from trizone.client.server_routes import CLOCK_PATH, RESET_PATH
 from trizone.client.target import Endpoint
 from trizone.cluster.clients.commands import PATH as COMMANDS_PATH

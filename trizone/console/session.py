@@ -9,9 +9,10 @@ from dataclasses import replace
 from typing import Final
 
 from trizone.client.cluster_client import ClusterClient
+from trizone.client.dynamo_client import UNSIGNED
 from trizone.client.mappings import MappingClient
 from trizone.client.replicators import links_through
-from trizone.client.router_client import UNSIGNED, RouterClient
+from trizone.client.router_client import RouterClient
 from trizone.client.target import Endpoint
 from trizone.cluster.monitoring import hot_keys, request_feed
 from trizone.console.model.actions import ApiAction, ClientOptions, Json

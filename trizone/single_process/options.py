@@ -11,8 +11,8 @@ from trizone.cluster.configuration import implied_by
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, Settings, StorageNodeSettings
 from trizone.errors import CommandError
-from trizone.in_process import ADMIN_SETTINGS, NODE_SETTINGS, ROUTER_SETTINGS
 from trizone.launcher.composition import overridden
+from trizone.launcher.observable_settings import ADMIN_SETTINGS, NODE_SETTINGS, ROUTER_SETTINGS
 
 Prepare: TypeAlias = Callable[[RouterClient], None]
 """Deploys the stack and loads the seed into a new cluster. It blocks, and raises CommandError or ClientError."""

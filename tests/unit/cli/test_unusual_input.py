@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from trizone.__main__ import main
-from trizone.client.dynamo_client import signed_headers
+from trizone.client.dynamo_client import signing_key_in
 from trizone.cluster.configuration import parse_settings
 from trizone.cluster.settings import RouterSettings, SettingsError, StorageNodeSettings, format_settings
 from trizone.errors import CommandError, SetupError
@@ -25,12 +25,12 @@ KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESS
 def test_credentials_from_a_windows_file_give_the_same_signature(monkeypatch):
     monkeypatch.setattr("trizone.client.dynamo_client.time", SimpleNamespace(time=lambda: 1e9))
     from_windows = {name: value + "\r" for name, value in KEYS.items()}
-    assert signed_headers("h", "/", from_windows) == signed_headers("h", "/", KEYS)
+    assert signing_key_in(from_windows) == signing_key_in(KEYS) is not None
 
 
 def test_typographic_quotes_around_a_key_are_named():
     with pytest.raises(SetupError, match="AWS_ACCESS_KEY_ID cannot contain '“'"):
-        signed_headers("h", "/", KEYS | {"AWS_ACCESS_KEY_ID": "“key”"})
+        signing_key_in(KEYS | {"AWS_ACCESS_KEY_ID": "“key”"})
 
 
 @pytest.mark.parametrize(

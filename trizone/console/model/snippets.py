@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from trizone.client.router_client import STREAM_OPERATIONS
+from trizone.client.dynamo_client import STREAM_OPERATIONS
 from trizone.console.model.actions import ApiAction, ClientOptions
 from trizone.console.model.templates import cloudformation, terraform
 
