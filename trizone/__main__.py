@@ -64,14 +64,9 @@ def parser(chosen: str | None = None) -> argparse.ArgumentParser:
     top = Parser(prog="trizone", description="A DynamoDB-compatible store that runs as a real cluster.")
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND")
     for name in [chosen] if chosen in COMMANDS else COMMANDS:
-        if chosen not in (None, name):
-            commands.add_parser(name, help=COMMANDS[name])
-        elif name == "archive":
-            from trizone.cli.cluster_backups.commands import add_archive_commands
-
-            add_archive_commands(commands)
-        else:
-            _define(name, commands.add_parser(name, help=COMMANDS[name]))
+        command = commands.add_parser(name, help=COMMANDS[name])
+        if chosen in (None, name):
+            _define(name, command)
     if chosen not in COMMANDS:
         top.add_argument("--version", action="version", version=f"trizone {_version()}")
     return top
@@ -125,6 +120,8 @@ def _define(name: str, command: Parser) -> None:
             from trizone.cli.cluster import define_cluster as define
         case "certs":
             from trizone.cli.certs import define_certs as define
+        case "archive":
+            from trizone.cli.cluster_backups.commands import define_archive as define
         case "user":
             from trizone.cli.user import define_user as define
         case "key":

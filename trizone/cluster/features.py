@@ -101,7 +101,6 @@ class Feature(IntEnum):
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""
-NOT_UPGRADED = "This operation is available once all processes of the cluster have been upgraded"
 
 
 class TooOldError(Exception):

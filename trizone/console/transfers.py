@@ -9,9 +9,10 @@ from typing import Final
 import orjson
 
 from trizone.client.router_client import RouterClient
-from trizone.console.model.actions import ApiAction, TableDefinition
+from trizone.console.model.actions import ApiAction
 from trizone.console.model.paging import all_items
 from trizone.console.session import ConsoleSession
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.errors import CommandError
 from trizone.formats.typed_csv import Column, columns_of, header_line, item_line
 from trizone.loading.options import ImportOptions
@@ -27,7 +28,7 @@ REPORT_LINE_LENGTH_MAX: Final = 500
 class SearchExport:
     """Writes the whole file before its download starts, so a failure never looks like a short table."""
 
-    def __init__(self, session: ConsoleSession, table: TableDefinition, search: ApiAction) -> None:
+    def __init__(self, session: ConsoleSession, table: TableSpec, search: ApiAction) -> None:
         self.items = 0
         self._client = RouterClient(session.endpoint, session.variables)
         self._search = search

@@ -10,7 +10,6 @@ import subprocess
 import sys
 import time
 from contextlib import closing, suppress
-from types import SimpleNamespace
 from urllib.request import urlopen
 
 import pytest
@@ -25,7 +24,7 @@ from trizone.cache.backend import RouterBackend
 from trizone.cache.control import dax_signature
 from trizone.cluster.cache_routes import AccessDecision
 from trizone.cluster.cache_settings import CacheSettings
-from trizone.cluster.net.http_client import HttpClient, HttpError
+from trizone.cluster.net.http_client import HttpAnswer, HttpClient, HttpError
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.settings import SettingsError
 from trizone.dynamo.errors import ApiError
@@ -162,7 +161,7 @@ async def test_each_outage_of_the_router_is_logged_once(monkeypatch, caplog, wro
 
     async def request(*_):
         if answer := answers.pop():
-            return SimpleNamespace(status=answer[0], body=answer[1])
+            return HttpAnswer(answer[0], {}, answer[1])
         raise HttpError("http://127.0.0.1:9 is down")
 
     monkeypatch.setattr(HttpClient, "request", request)

@@ -33,9 +33,8 @@ def add_backup_commands(actions: argparse._SubParsersAction[Parser]) -> None:
         parser.set_defaults(run=_back_up_or_restore)
 
 
-def add_archive_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add `trizone archive`."""
-    archive = commands.add_parser("archive", help="check the archive of backups and recovery windows")
+def define_archive(archive: Parser) -> None:
+    """Add the arguments of `trizone archive`."""
     actions = archive.add_subparsers(dest="action", required=True, metavar="ACTION", parser_class=Parser)
     verify = actions.add_parser("verify", help="show what can be restored, and each missing or damaged object")
     verify.add_argument("--read-data", action="store_true", help="read every object and check its checksums")

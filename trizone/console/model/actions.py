@@ -11,7 +11,6 @@ from trizone.cluster.faults.model import Fault
 from trizone.dynamo.definition.spec import TableSpec
 
 Json: TypeAlias = dict[str, Any]
-TableDefinition: TypeAlias = TableSpec
 
 
 @dataclass(frozen=True)

@@ -24,7 +24,7 @@ from tests.support.tiers import tiered
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.wire import storage_pb2
-from trizone.storagenode.serving.refusals import mismatch
+from trizone.storagenode.serving.refusals import plan_mismatch
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.state.addressing import range_refusal
 from trizone.storagenode.state.commands import codec as commands
@@ -141,8 +141,11 @@ def test_one_foreign_key_refuses_the_group(group):
 
 def test_a_full_disk_or_a_new_schema_stops_prepares_but_not_commits():
     hosted = SimpleNamespace(table_id=0, keys=ALL_KEYS, partition=Leader().partition, refusal=lambda *_: "refused")
-    assert (grows_data(together(FIRST, SECOND), TABLE), mismatch(hosted, together(FIRST, SECOND))) == (True, "refused")
-    assert (grows_data(COMMITS, TABLE), mismatch(hosted, COMMITS)) == (False, None)
+    assert (grows_data(together(FIRST, SECOND), TABLE), plan_mismatch(hosted, together(FIRST, SECOND))) == (
+        True,
+        "refused",
+    )
+    assert (grows_data(COMMITS, TABLE), plan_mismatch(hosted, COMMITS)) == (False, None)
 
 
 def test_the_stored_layout():

@@ -11,7 +11,7 @@ from nicegui import events, ui
 from nicegui.elements.upload_files import FileUpload
 
 from trizone.console.long_jobs import run_long_job
-from trizone.console.model.actions import ApiAction, TableDefinition
+from trizone.console.model.actions import ApiAction
 from trizone.console.model.item_actions import scan_keys
 from trizone.console.model.snippets import emptying_program
 from trizone.console.model.table_forms import everywhere
@@ -21,6 +21,7 @@ from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, sheet, text, text_field
 from trizone.console.session import ConsoleSession
 from trizone.console.transfers import SearchExport, import_flags, import_upload
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.loading.flags import parse_flags
 from trizone.local.terminal import counted
 
@@ -43,7 +44,7 @@ _NEW_TABLE_OPTIONS = {
 class ExportDialog:
     """Closing it stops the export. A finished file is kept until the page closes."""
 
-    def __init__(self, session: ConsoleSession, table: TableDefinition, search: ApiAction) -> None:
+    def __init__(self, session: ConsoleSession, table: TableSpec, search: ApiAction) -> None:
         self._session, self._table, self._search = session, table, search
         with sheet("Export items") as self._dialog:
             text("Exports all pages of the last search. Importing either format gives the same items.")
@@ -114,9 +115,7 @@ class EmptyDialog:
 class ImportDialog:
     """Without a table it creates those of the file. `done` runs after an import, which outlasts the dialog."""
 
-    def __init__(
-        self, session: ConsoleSession, table: TableDefinition | None, done: Callable[[], Awaitable[None]]
-    ) -> None:
+    def __init__(self, session: ConsoleSession, table: TableSpec | None, done: Callable[[], Awaitable[None]]) -> None:
         self._session, self._table, self._done = session, table, done
         self._file: FileUpload | None = None
         self._name = "items.csv"
