@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.cluster.archive.records import Backup
+from trizone.dynamo.definition.members import definition_of
 from trizone.dynamo.table import Index, Table
 from trizone.router.tables import description_parts as parts
-from trizone.router.tables.index_definitions import definition_of
 
 
 def backup_type(backup: Backup) -> str:

@@ -28,9 +28,8 @@ from trizone.router.stacks.table_definition import (
     tags_by_key,
     ttl_attribute,
 )
-from trizone.router.tables.index_description import index_warm_units
+from trizone.router.tables.description_parts import warm_units
 from trizone.router.tables.replicas import ENDING, is_replica, status_in, witnesses_of
-from trizone.router.tables.table_description import warm_units
 
 ApiCall: TypeAlias = tuple[str, dict[str, Any]]
 """An operation's name and its request."""
@@ -160,7 +159,7 @@ def ceilings(state: TableState) -> Requests:
 def warmth(state: TableState) -> Requests:
     """Warm throughput, which never falls."""
     for name, owner in state.owners():
-        units = index_warm_units(state.live, owner) if isinstance(owner, Index) else warm_units(owner)
+        units = warm_units(state.live, owner) if isinstance(owner, Index) else warm_units(owner)
         current = dict(zip(("ReadUnitsPerSecond", "WriteUnitsPerSecond"), units, strict=True))
         wanted = _owner(state.wanted, name).get(_WARM, {})
         if raised := {member: value for member, value in wanted.items() if value > current[member]}:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.dynamo.definition.members import key_schema as key_schema
-from trizone.dynamo.table import Throughput
+from trizone.dynamo.table import Index, Table, Throughput
 from trizone.dynamo.throughput_changes import decreases_today
 
 ON_DEMAND_READ_UNITS = 12_000
@@ -13,11 +13,12 @@ ON_DEMAND_WRITE_UNITS = 4_000
 """The initial capacity of an on-demand table or index, which is also its warm throughput."""
 
 
-def warm_units(billing: str, throughput: Throughput, read: int, write: int) -> tuple[int, int]:
-    """Warm throughput, (read, write) units a second: `read` and `write` as asked for, or the billing mode's default."""
-    if billing == "PAY_PER_REQUEST":
-        return max(read, ON_DEMAND_READ_UNITS), max(write, ON_DEMAND_WRITE_UNITS)
-    return max(read, throughput.read), max(write, throughput.write)
+def warm_units(table: Table, index: Index | None = None) -> tuple[int, int]:
+    """Return the (read, write) warm throughput of a table or global index: as asked for, or at least its capacity."""
+    owner = index or table
+    if table.billing == "PAY_PER_REQUEST":
+        return max(owner.warm_read, ON_DEMAND_READ_UNITS), max(owner.warm_write, ON_DEMAND_WRITE_UNITS)
+    return max(owner.warm_read, owner.throughput.read), max(owner.warm_write, owner.throughput.write)
 
 
 def provisioned_throughput(throughput: Throughput, now: float) -> dict[str, Any]:

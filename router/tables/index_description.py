@@ -40,11 +40,6 @@ def describe_indexes(table: Table, table_arn: str, now: float, counts: Mapping[s
     return {member: shown for member, shown in lists.items() if shown}
 
 
-def index_warm_units(table: Table, index: Index) -> tuple[int, int]:
-    """A global index's warm throughput, (read, write) units a second."""
-    return warm_units(table.billing, index.throughput, index.warm_read, index.warm_write)
-
-
 def _state(table: Table, index: Index) -> dict[str, Any]:
     is_added = index.status == "CREATING" and table.status != "CREATING"
     return {"IndexStatus": index.status} | ({"Backfilling": index.backfilling} if is_added else {})
@@ -53,7 +48,7 @@ def _state(table: Table, index: Index) -> dict[str, Any]:
 def _units(table: Table, index: Index, now: float) -> dict[str, Any]:
     shown = {
         "ProvisionedThroughput": provisioned_throughput(index.throughput, now),
-        "WarmThroughput": warm_throughput(index_warm_units(table, index)),
+        "WarmThroughput": warm_throughput(warm_units(table, index)),
     }
     if table.billing == "PAY_PER_REQUEST":
         shown |= on_demand_throughput(index.on_demand_read, index.on_demand_write)

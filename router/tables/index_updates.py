@@ -14,6 +14,7 @@ import msgspec
 
 from trizone.cluster.catalog.jobs import JOBS, index_job_id
 from trizone.cluster.catalog.topology import Topology
+from trizone.dynamo.definition.members import index_of, used_attributes
 from trizone.dynamo.errors import ApiError, limit_exceeded, resource_in_use, resource_not_found, validation
 from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Index, KeySchema, ScalarType, Table, Throughput, VectorSpace
@@ -27,7 +28,6 @@ from trizone.router.tables.index_checks import (
     check_projection,
     check_units,
 )
-from trizone.router.tables.index_definitions import index_of, used_attributes
 from trizone.router.tables.table_checks import INVALID
 from trizone.router.tables.update_rules import creates_or_deletes, occupies_table
 
@@ -280,8 +280,7 @@ def _with_changed_index(table: Table, wanted: dict[str, Any], now: float) -> Tab
         )
     if index.status == "CREATING":
         raise resource_in_use(f"{_IN_USE}Index is being created: {index.name}")
-    changed = _with_ceilings(table, _with_units(table, index, wanted, now), wanted)
-    changed = _with_warm_throughput(table, changed, wanted)
+    changed = warm_throughput.with_requested_units(_with_units(table, index, wanted, now), table, wanted)
     indexes = tuple(changed if each is index else each for each in table.global_indexes)
     return msgspec.structs.replace(table, global_indexes=indexes)
 
@@ -296,27 +295,6 @@ def _with_units(table: Table, index: Index, wanted: dict[str, Any], now: float) 
     first = current == Throughput()
     throughput = Throughput(read, write) if first else changed_throughput(current, read, write, now, index.name)
     return msgspec.structs.replace(index, throughput=throughput)
-
-
-def _with_ceilings(table: Table, index: Index, wanted: dict[str, Any]) -> Index:
-    ceilings = wanted.get("OnDemandThroughput") or {}
-    provisioned = "" if table.billing == "PAY_PER_REQUEST" else "the table BillingMode is PROVISIONED"
-    checks.check_on_demand_ceilings(ceilings, provisioned=provisioned, lowest=-1, index=index.name)
-    return msgspec.structs.replace(
-        index,
-        on_demand_read=ceilings.get("MaxReadRequestUnits", index.on_demand_read),
-        on_demand_write=ceilings.get("MaxWriteRequestUnits", index.on_demand_write),
-    )
-
-
-def _with_warm_throughput(table: Table, index: Index, wanted: dict[str, Any]) -> Index:
-    warm = wanted.get("WarmThroughput") or {}
-    warm_throughput.check_change(warm, table, index)
-    return msgspec.structs.replace(
-        index,
-        warm_read=warm.get("ReadUnitsPerSecond", index.warm_read),
-        warm_write=warm.get("WriteUnitsPerSecond", index.warm_write),
-    )
 
 
 def _with_billing(table: Table) -> Table:

@@ -61,7 +61,7 @@ def describe(
         "TableArn": arn,
         "TableId": table.table_id,
         "DeletionProtectionEnabled": table.deletion_protection,
-        "WarmThroughput": parts.warm_throughput(warm_units(table)),
+        "WarmThroughput": parts.warm_throughput(parts.warm_units(table)),
     }
     description.update(_billing(table))
     description.update(_optional(table, arn))
@@ -100,11 +100,6 @@ def _show_requested_warmth(created: Table | Index, shown: dict[str, Any]) -> Non
         shown["WarmThroughput"]["Status"] = "UPDATING"
     else:
         del shown["WarmThroughput"]
-
-
-def warm_units(table: Table) -> tuple[int, int]:
-    """The table's warm throughput, (read, write) units a second: what was asked for, or its billing mode's default."""
-    return parts.warm_units(table.billing, table.throughput, table.warm_read, table.warm_write)
 
 
 def _billing(table: Table) -> dict[str, Any]:

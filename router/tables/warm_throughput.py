@@ -14,9 +14,8 @@ from trizone.cluster.catalog.splits import partitions_missing
 from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Index, Table
-from trizone.router.tables.index_description import index_warm_units
-from trizone.router.tables.table_checks import INVALID, check_throughput_bounds
-from trizone.router.tables.table_description import warm_units
+from trizone.router.tables.description_parts import warm_units
+from trizone.router.tables.table_checks import INVALID, check_on_demand_ceilings, check_throughput_bounds
 
 GUIDE: Final = (
     "https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/on-demand-capacity-mode.html"
@@ -37,20 +36,30 @@ def check_first(wanted: Mapping[str, int], table: Table, index: Index | None = N
         raise validation(f"{INVALID}Requested {member} for WarmThroughput for {place} is lower than {floor}")
 
 
-def check_change(wanted: Mapping[str, int], table: Table, index: Index | None = None) -> None:
-    """A change must not lower the warm throughput."""
-    check_throughput_bounds(wanted, _CAPACITY)
-    for member, place in _too_low(wanted, table, index):
+def with_requested_units(owner: _Warm, table: Table, request: Mapping[str, Any]) -> _Warm:
+    """Return `table`, or one of its indexes, with the request's OnDemandThroughput and WarmThroughput."""
+    index = owner if isinstance(owner, Index) else None
+    ceilings, warm = request.get("OnDemandThroughput") or {}, request.get("WarmThroughput") or {}
+    provisioned = "" if table.billing == "PAY_PER_REQUEST" else "the table BillingMode is PROVISIONED"
+    check_on_demand_ceilings(ceilings, provisioned=provisioned, lowest=-1, index=index.name if index else "")
+    check_throughput_bounds(warm, _CAPACITY)
+    for member, place in _too_low(warm, table, index):
         raise validation(
             f"{INVALID}Requested {member} for WarmThroughput for {place} is lower than current WarmThroughput, "
             "decreasing WarmThroughput is not supported"
         )
+    return msgspec.structs.replace(
+        owner,
+        on_demand_read=ceilings.get("MaxReadRequestUnits", owner.on_demand_read),
+        on_demand_write=ceilings.get("MaxWriteRequestUnits", owner.on_demand_write),
+        warm_read=warm.get("ReadUnitsPerSecond", owner.warm_read),
+        warm_write=warm.get("WriteUnitsPerSecond", owner.warm_write),
+    )
 
 
 def _too_low(wanted: Mapping[str, int], table: Table, index: Index | None) -> list[tuple[str, str]]:
     place = "table" if index is None else f"index {index.name}"
-    units = warm_units(table) if index is None else index_warm_units(table, index)
-    floors = zip(_CAPACITY, units, strict=True)
+    floors = zip(_CAPACITY, warm_units(table, index), strict=True)
     return [(member, place) for member, floor in floors if wanted.get(member, floor) < floor]
 
 
@@ -65,9 +74,9 @@ def show_warming(description: dict[str, Any], table: Table, topology: Topology) 
 
 def with_warmth(before: Table, after: Table) -> Table:
     """The changed table, with its own and its indexes' warm throughput at least as high as before."""
-    known = {index.name: index_warm_units(before, index) for index in before.global_indexes}
+    known = {index.name: warm_units(before, index) for index in before.global_indexes}
     indexes = tuple(
-        _kept(index, known.get(index.name, (0, 0)), index_warm_units(after, index)) for index in after.global_indexes
+        _kept(index, known.get(index.name, (0, 0)), warm_units(after, index)) for index in after.global_indexes
     )
     return _kept(msgspec.structs.replace(after, global_indexes=indexes), warm_units(before), warm_units(after))
 

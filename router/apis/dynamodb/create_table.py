@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 import orjson
 
+from trizone.dynamo.definition.members import index_of
 from trizone.dynamo.errors import validation
 from trizone.dynamo.java_order import in_hash_order
 from trizone.dynamo.table import KeySchema, Table, Throughput
@@ -20,7 +21,6 @@ from trizone.router.tables import table_checks as checks
 from trizone.router.tables import vector_checks, warm_throughput
 from trizone.router.tables.encryption import key_of
 from trizone.router.tables.index_checks import check_global_keys, check_index_lists, check_indexes, check_units
-from trizone.router.tables.index_definitions import index_of
 from trizone.router.tables.stream_definitions import new_stream, with_dated_shards
 from trizone.router.tables.table_changes import require_table_features
 from trizone.router.tables.table_checks import INVALID

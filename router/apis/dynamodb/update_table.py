@@ -18,7 +18,6 @@ from trizone.router.plan import Plan, Work
 from trizone.router.replica_calls import check_unprotected
 from trizone.router.strong_reads import check_empty
 from trizone.router.tables import table_checks as checks
-from trizone.router.tables import warm_throughput
 from trizone.router.tables.encryption import changed_key
 from trizone.router.tables.index_updates import being_updated, check_updates, with_updated_indexes
 from trizone.router.tables.replicas import check_replica_updates, others, with_shared_changes
@@ -29,7 +28,7 @@ from trizone.router.tables.table_checks import INVALID
 from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import check_idle, find_table, show_key_state
 from trizone.router.tables.update_rules import check_changes, with_class
-from trizone.router.tables.warm_throughput import show_warming, with_warmth
+from trizone.router.tables.warm_throughput import show_warming, with_requested_units, with_warmth
 
 NOT_SUPPORTED = ("GlobalTableSettingsReplicationMode", "DisassociationProtectionEnabled")
 
@@ -83,8 +82,7 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
     now = context.clock.wall()
     before = table
     table = _with_billing(table, body, now)
-    table = _with_ceilings(table, body.get("OnDemandThroughput") or {})
-    table = _with_warm_throughput(table, body.get("WarmThroughput") or {})
+    table = with_requested_units(table, table, body)
     table = with_warmth(before, with_updated_indexes(table, body, now))
     table = without_orphaned_targets(table)
     changes: dict[str, Any] = {}
@@ -133,25 +131,6 @@ def _with_billing(table: Table, body: dict[str, Any], now: float) -> Table:
         )
     throughput = changed_throughput(table.throughput, wanted["ReadCapacityUnits"], wanted["WriteCapacityUnits"], now)
     return msgspec.structs.replace(table, throughput=throughput)
-
-
-def _with_ceilings(table: Table, wanted: dict[str, int]) -> Table:
-    provisioned = "" if table.billing == "PAY_PER_REQUEST" else "the table BillingMode is PROVISIONED"
-    checks.check_on_demand_ceilings(wanted, provisioned=provisioned, lowest=-1)
-    return msgspec.structs.replace(
-        table,
-        on_demand_read=wanted.get("MaxReadRequestUnits", table.on_demand_read),
-        on_demand_write=wanted.get("MaxWriteRequestUnits", table.on_demand_write),
-    )
-
-
-def _with_warm_throughput(table: Table, wanted: dict[str, int]) -> Table:
-    warm_throughput.check_change(wanted, table)
-    return msgspec.structs.replace(
-        table,
-        warm_read=wanted.get("ReadUnitsPerSecond", table.warm_read),
-        warm_write=wanted.get("WriteUnitsPerSecond", table.warm_write),
-    )
 
 
 SPEC = OperationSpec(plan, on_table_update)
