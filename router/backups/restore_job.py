@@ -24,6 +24,7 @@ from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.runtime.tasks import read_ahead
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import CorruptItem
+from trizone.dynamo.definition.field_rules import Scope, defaults_in, values_in
 from trizone.dynamo.keys import next_key
 from trizone.dynamo.table import Table
 from trizone.router.backups.sources import folder_of
@@ -35,15 +36,14 @@ from trizone.router.jobs.table_scan import fraction_at
 RESTORE_MIN_S = 1.0
 """The shortest time that a restore takes: clients expect it to be in progress right after the call."""
 INDEX_WAIT_MS: Final = 200
-_DEFERRED_SETTINGS: Final = {"streams": (), "ttl_attribute": "", "recovery_days": 0, "deletion_protection": False}
-"""The settings that take effect only once the table is full, with their values until then. Only a cluster restore sets
-them.
-"""
 
 
 def while_loading(definition: Table) -> Table:
-    """Return the definition with which the restore creates the table: marked as loading, without deferred settings."""
-    return replace(definition, loading=RESTORE, **_DEFERRED_SETTINGS)
+    """Return the definition with which the restore creates the table: marked as loading, and without its settings.
+
+    Those settings, such as a stream or time to live, take effect once it is full. Only a cluster restore has any.
+    """
+    return replace(definition, loading=RESTORE, **defaults_in(Scope.AFTER_LOADING))
 
 
 async def run_restore(run: JobRun) -> None:
@@ -58,7 +58,7 @@ async def run_restore(run: JobRun) -> None:
         await asyncio.sleep(earliest_end - context.clock.boottime())
         run.advance(1000, 1000, ALL_KEYS.high)
         await run.save()
-    await open_table(run, **{name: getattr(restore.definition, name) for name in _DEFERRED_SETTINGS})
+    await open_table(run, **values_in(restore.definition, Scope.AFTER_LOADING))
 
 
 async def _fill(run: JobRun, table: Table, source: ArchivedPeriod) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from trizone.dynamo.definition.members import key_schema as key_schema
 from trizone.dynamo.table import Index, Table, Throughput
 from trizone.dynamo.throughput_changes import decreases_today
 

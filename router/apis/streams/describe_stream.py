@@ -6,6 +6,7 @@ from typing import Any
 
 import orjson
 
+from trizone.dynamo.definition.members import key_schema
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table, TableStream
 from trizone.router.access.permissions import on_stream
@@ -14,7 +15,6 @@ from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.streams.identifiers import RecordPosition, find_stream, sequence_number, shard_start, stream_arn
 from trizone.router.streams.shards import ListedShard, list_shards
-from trizone.router.tables.description_parts import key_schema
 
 SHARDS_MAX = 100
 
