@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.cluster.archive.records import Backup
-from trizone.dynamo.definition.members import definition_of
+from trizone.dynamo.definition.members import definition_of, key_schema
 from trizone.dynamo.table import Index, Table
 from trizone.router.tables import description_parts as parts
 
@@ -39,7 +39,7 @@ def describe_backup(arn: str, backup: Backup, status: str = "") -> dict[str, Any
     source = {
         "TableSizeBytes": backup.size,
         "ItemCount": backup.items,
-        "KeySchema": parts.key_schema(table.keys),
+        "KeySchema": key_schema(table.keys),
         "TableCreationDateTime": round(table.created, 3),
         "BillingMode": table.billing,
     }
