@@ -19,7 +19,8 @@ class Dax:
     """A test's handle on the cache. Get it from `Cluster.dax`, or from the fixture `trizone_dax`.
 
     Args:
-        with_service: Supplied by `Cluster`. It calls a function with the running cache, and returns the result.
+        with_service: Supplied by `Cluster`. It calls a function with the running cache on the cluster's thread, which
+            owns the cache's state, and waits for the result.
     """
 
     def __init__(self, with_service: Callable[[Callable[[CacheService], Any]], Any]) -> None:
@@ -35,7 +36,7 @@ class Dax:
         return str(self._with_service(lambda service: service.endpoint))
 
     def flush(self) -> None:
-        """Forget all cached items and queries.
+        """Forget all cached items and queries. The counts of hits and misses are not reset.
 
         Raises:
             RuntimeError: The cluster has stopped.

@@ -2,6 +2,11 @@
 
 When a node fails, thousands of partitions may time out together, and their elections would delay each other past the
 timeout. So they queue for the slots of an `ElectionWindow`. `ElectionTimers` owns the one `Campaigns`.
+
+A follower with a known leader has no deadline: the node watches that leader's heartbeats, and `ElectionTimers` calls
+`leader_silent` when they stop. Other followers and candidates are queued when their own deadline passes. A heartbeat
+that arrives later does not take a replica out of the queue. Instead, `start_election` and `tick` check for a live
+leader once the replica is admitted, and then start no election.
 """
 
 from __future__ import annotations
@@ -28,8 +33,9 @@ class Campaigns:
         self._lateness = lateness
         self._timing = timing
         self._window = ElectionWindow()
-        self._timeouts = Deadlines()  # of followers and candidates; lateness extends them
-        self._leader_deadlines = Deadlines()
+        self._timeouts = Deadlines()  # the election deadlines of followers and candidates
+        self._leader_deadlines = Deadlines()  # for a hand-over or the end of old leases; these need no slot
+        # The partitions that wait for a slot. `_window` holds these, and also those whose election is running.
         self._queued: dict[int, tuple[int, int, float | None]] = {}  # epoch, leader and deadline when it was queued
         self._watched: set[int] = set()  # all that are in any of the above
         self._wake = asyncio.Event()
@@ -38,13 +44,19 @@ class Campaigns:
 
     @property
     def is_surging(self) -> bool:
-        """Whether many elections wait and this node is winning some. Elections that cannot be won are no surge."""
+        """Whether many elections wait and this node is winning some. Elections that cannot be won are no surge.
+
+        During a surge, `ElectionTimers` postpones its checks of leaders and other work that no client waits for.
+        """
         if len(self._queued) <= ELECTIONS_AT_ONCE:
             return False
         return self._clock.boottime() - self._won_at < self._timing.election_max
 
     def watch(self, hosted: HostedReplica) -> None:
-        """Reschedule a replica whose deadline or election may have changed. Called after every step of a replica."""
+        """Reschedule a replica whose deadline or election may have changed.
+
+        `HostedReplica.perform` calls this after every step of a replica, including the steps that `_run_due` takes.
+        """
         if hosted.partition_id in self._watched or hosted.replica.deadline() is not None:
             self._update(hosted)
 
@@ -71,7 +83,8 @@ class Campaigns:
         """Bring the replica's timer and its place in the window in line with its state.
 
         A queued replica keeps its place while its epoch, leader and deadline are unchanged. A running election keeps
-        its slot while the replica is `electing`.
+        its slot while the replica is `electing`: from its pre-vote until it is refused, or has won and committed its
+        first entry.
         """
         partition, replica = hosted.partition_id, hosted.replica
         if hosted.dropped and self._replicas.get(partition) not in (None, hosted):
@@ -79,15 +92,15 @@ class Campaigns:
         deadline = None if hosted.dropped else replica.deadline()
         queued = self._queued.get(partition)
         if queued is not None and not hosted.dropped and queued == (replica.epoch, replica.leader, deadline):
-            return
+            return  # still waiting for a slot, and its timeout is not set again
         electing = replica.electing and not hosted.dropped
-        if queued is not None or not electing:
+        if queued is not None or not electing:  # its place in the queue is outdated, or it needs no slot (any more)
             self._queued.pop(partition, None)
             if self._window.remove(partition) and self._queued:
                 self._wake.set()
                 if replica.role == "leader":
                     self._won_at = self._clock.boottime()
-        if replica.role == "candidate":
+        if replica.role == "candidate":  # past the pre-vote; votes that come late extend this node's timeouts
             self._lateness.votes_requested(partition, replica.epoch, self._clock.boottime())
         leads = replica.role == "leader"
         self._leader_deadlines.set(partition, deadline if leads else None)
@@ -100,7 +113,10 @@ class Campaigns:
             self._wake.set()
 
     def _enqueue(self, hosted: HostedReplica) -> None:
-        """Queue the replica for an election slot, grouped with the partitions whose voters are on the same nodes."""
+        """Queue the replica for an election slot, grouped with the partitions whose voters are on the same nodes.
+
+        Each group has its own share of the slots, so that those without a reachable majority hold up no others.
+        """
         partition, replica = hosted.partition_id, hosted.replica
         self._watched.add(partition)
         self._queued[partition] = replica.epoch, replica.leader, replica.deadline()
@@ -108,16 +124,16 @@ class Campaigns:
 
     def _run_due(self, now: float) -> float:
         """Handle a bounded number of due deadlines, start the admitted elections, and return when to run again."""
-        extension = self._lateness.extension(now)
+        extension = self._lateness.extension(now)  # seconds added to timeouts after a local stall or late votes
         for hosted in self._find(self._leader_deadlines.pop_due(now, PARTITIONS_PER_TURN)):
             hosted.perform(hosted.replica.tick(now))
         for hosted in self._find(self._timeouts.pop_due(now - extension, PARTITIONS_PER_TURN)):
             self._enqueue(hosted)
-        self._window.expire(now - extension - self._timing.election_min)
+        self._window.expire(now - extension - self._timing.election_min)  # frees the slots of overlong elections
         admitted = self._find(self._window.admit(now))
         for hosted in admitted:
             _epoch, _leader, deadline = self._queued.pop(hosted.partition_id)
-            hosted.perform(
+            hosted.perform(  # without a deadline, it was queued by `leader_silent`
                 hosted.replica.elections.start_election(now) if deadline is None else hosted.replica.tick(now)
             )
         if admitted and self._queued:

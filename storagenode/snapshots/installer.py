@@ -1,10 +1,16 @@
 """Fetches a snapshot from another node, and installs it as a replica's state.
 
 `install` serves a follower that cannot catch up from its leader's log, and fetches from the leader. `mend` serves
-`upkeep.repair` and `upkeep.locking`, which choose the source themselves. The sending side is `source`.
+`upkeep.repair` (damaged replicas) and `upkeep.locking` (replicas that cannot apply their log for lack of encryption
+keys), which choose the source themselves. The sending side is `source`. It answers each call with CHUNK, PREPARING (it
+is making a snapshot), PACED (ask again, usually because of its rate limit) or NONE (it has none and will make none).
 
 The download first becomes a local snapshot. Then the log records it, and only then is the store replaced. This order
 makes a crash at any point recoverable.
+
+A replica's `health.is_damaged` means that its store must be replaced. Its own snapshots may still be intact, and then
+stay until the new one is in place. Only if `health.snapshot_is_useless` (the snapshot is corrupt, or the replica has
+diverged from its peers) are they deleted before the download.
 """
 
 from __future__ import annotations
@@ -123,6 +129,7 @@ class Installer:
         """Make one attempt, and start another if the replica still wants a snapshot.
 
         Nothing else would: if the replica's log is complete and the partition is idle, no append arrives to start one.
+        The retry goes through `hosted.events`, which skips it if a split will supply the state on this node.
         """
         await self._attempt_and_back_off(hosted)
         if self._source_of(hosted) is not None:
@@ -144,7 +151,11 @@ class Installer:
             self._busy.discard(hosted.partition_id)
 
     async def _attempt(self, hosted: HostedReplica) -> bool:
-        """Fetch and install once, and handle the errors. Return whether this partition must back off."""
+        """Fetch and install once, and handle the errors. Return whether this partition must back off.
+
+        `RowsDamaged` means that the source's rows were already damaged, so asking it again is pointless.
+        `SnapshotCorrupt` means that the verified download went bad on this node's disk, so the source is not refused.
+        """
         partition, space = hosted.partition_id, self._copier.space
         self._without_space.discard(hosted)
         try:
@@ -225,12 +236,13 @@ class Installer:
     def _should_give_up(self, hosted: HostedReplica, reply: _Reply | None, empty_calls: int) -> bool:
         """Return whether to end a fetch after `empty_calls` consecutive calls without a chunk.
 
-        A fetch from the leader ends only if it may hold up another. That of a `mend` ends when its source has no
-        snapshot, which is recorded in `_refused`, or after too many calls.
+        A fetch from the leader ends only if it may hold up another: a `mend` of this partition waits, or all slots are
+        taken. That of a `mend` ends when its source has no snapshot, which is recorded in `_refused`, or after too many
+        calls. A PACED reply never ends a fetch, because `_fetch` counts it as progress and resets `empty_calls`.
         """
         if hosted.partition_id not in self._mend_sources:
             is_mend_waiting = hosted.partition_id in self._mend_waiting
-            if reply is None or reply.state == _Reply.PACED:  # the download can resume, unless a repair waits
+            if reply is None or reply.state == _Reply.PACED:  # the download can resume, so it keeps its slot
                 return is_mend_waiting and empty_calls > EMPTY_CALLS_MAX
             return is_mend_waiting or (empty_calls > EMPTY_CALLS_MAX and self._slots.locked())
         if reply is not None and reply.state == _Reply.NONE:
@@ -270,7 +282,8 @@ class Installer:
     async def _begin(self, hosted: HostedReplica, encoded: bytes, previous: _Incoming | None) -> _Incoming | None:
         """Start downloading the snapshot whose manifest is `encoded`, and abort the `previous` download.
 
-        Returns None if the offered snapshot is of no use. Raises OSError if it does not fit.
+        Returns None if the offered snapshot is of no use; `_fetch` then asks again at once, with the position that is
+        needed by now. Raises OSError if it does not fit.
         """
         if previous is not None:
             await self._executor.run(previous.writer.abort)
@@ -280,9 +293,9 @@ class Installer:
         if manifest.partition != hosted.partition_id or not await self._make_room(hosted, manifest):
             return None
         if manifest.encrypted:  # record what kind of data the disk holds before any of it is written
-            self._downgrade_guard.set()
+            self._downgrade_guard.set()  # keeps out older releases, which would delete encrypted data as damaged
         else:
-            self._plain_data.found()
+            self._plain_data.found()  # withdraws the node's record that it holds no unencrypted data
         writer = await self._executor.run(
             partial(
                 self._folder.begin, manifest.partition, hosted.replica.replica, manifest.position, manifest.encrypted
@@ -294,6 +307,10 @@ class Installer:
         """Reserve space for a download, and delete useless snapshots in its way. Return whether it is still wanted.
 
         A snapshot that may be intact stays until its replacement is verified. Raises OSError if space lacks.
+
+        `space.request` returns whether the bytes fit. It reserves nothing, which `_reserved` does, but a refusal makes
+        the node empty its trash for the next attempt. A download may be refused although the node as a whole is not
+        `space.short`.
         """
         if manifest.position < self._least_position(hosted):
             return False
@@ -305,9 +322,9 @@ class Installer:
         obsolete = [old for old in own if old.position >= manifest.position] if space.request(total) else own
         if fits := space.request(total, freed=sum(old.manifest.size for old in obsolete)):
             self._reserved[hosted] = needed
-        for old in obsolete:
+        for old in obsolete:  # `give_up` waits for a lock, and then deletes the snapshot only if `still_damaged`
             await self._copier.give_up(old, still_damaged=lambda: hosted.health.is_damaged)
-        if obsolete and not hosted.health.is_damaged:
+        if obsolete and not hosted.health.is_damaged:  # a repair finished meanwhile, so the old snapshots may remain
             return False
         if not fits:
             raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
@@ -346,7 +363,7 @@ class Installer:
 
         The snapshot is deleted if its store cannot be built, or is no longer wanted once it is.
         """
-        async with self._copier.bulk:
+        async with self._copier.bulk:  # the node copies or replaces one store at a time
             try:
                 restoration = await self._build_store(hosted, snapshot)
             except (SnapshotCorrupt, RowsDamaged):

@@ -3,6 +3,11 @@
 The host (the *shell*) transfers and stores snapshots, and reports each step here. Installing a peer's snapshot takes
 `install`, then `installed`. Rebuilding the state locally takes `lose_state`, then `restored`. An epoch is Raft's term,
 and a position is its log index.
+
+Shells reach these rules as `Replica.snapshots`. The storage node uses all of them; auto-admin trims and installs, and
+the replicator's voter for strongly consistent global tables only trims. The fields are described in `state.py`, and
+`state.snapshot_need` in `missing.py`. A step that returns `Effects` ends with `transitions.finish`, which adds the
+committed entries that can now be applied.
 """
 
 from __future__ import annotations
@@ -25,26 +30,26 @@ class SnapshotRules:
         state = self._state
         assert first_position - 1 <= state.applied, "trimmed what is not applied"
         state.log.trim(first_position)
-        state.history.forget(first_position - 1)
+        state.history.forget(first_position - 1)  # the history of memberships
 
     def install(self, position: int, epoch: int, membership: Membership) -> Effects:
-        """Begin to install a snapshot that covers `wanted_snapshot` and is durable on this node.
+        """Begin to install a snapshot that covers `State.wanted_snapshot` and is durable on this node.
 
         (`position`, `epoch`) is its last entry, and `membership` was in force there. The log is kept if it has that
         entry, and is otherwise discarded. Once the returned effects are durable, the shell puts the snapshot's state in
         place and calls `installed`.
         """
         state = self._state
-        state.snapshot_need.begin_install(position)
+        state.snapshot_need.begin_install(position)  # ends the request, and stops applying until `installed`
         effects = EffectsBuilder()
-        restarts = state.log.epoch_at(position) != epoch
-        if restarts:
+        must_reset_log = state.log.epoch_at(position) != epoch
+        if must_reset_log:
             transitions.reset_log(state, position, epoch, membership, effects)
-        else:
-            effects.covered = Covered(epoch, position, False, state.history.at(position))
+        else:  # the shell records in the log that a snapshot covers it up to here
+            effects.covered = Covered(epoch, position, restarts=False, membership=state.history.at(position))
         state.durable = max(state.durable, position)
-        state.matched = max(state.matched, position)
-        state.applying = position
+        state.matched = max(state.matched, position)  # a snapshot is committed, so it agrees with the leader's log
+        state.applying = position  # this may go back: a repair's snapshot can be older than the damaged state
         transitions.commit_to(state, position)
         return transitions.finish(state, effects)
 
@@ -54,7 +59,7 @@ class SnapshotRules:
         effects = EffectsBuilder()
         state.snapshot_need.lacks_state = False
         state.applied = state.applying
-        transitions.trim_memory(state)
+        transitions.trim_memory(state)  # evicts the cached entries that are now applied
         return transitions.finish(state, effects)
 
     def request_repair(self, covers: int) -> None:
@@ -75,15 +80,19 @@ class SnapshotRules:
         state = self._state
         effects = EffectsBuilder()
         if state.leading is not None or state.ballot is not None:
+            # A follower has a ballot during a pre-vote, and keeps its leader. The others know of none (0).
             transitions.become_follower(state, 0 if state.role != "follower" else state.leader, now, effects)
         state.snapshot_need.lacks_state = True
         return transitions.finish(state, effects)
 
     def restored(self, position: int) -> Effects:
-        """Resume applying after `lose_state`, now that the state is rebuilt as of `position`."""
+        """Resume applying after `lose_state`, now that the state is rebuilt as of `position`.
+
+        Any request for a snapshot ends here, including one for a repair.
+        """
         state = self._state
         assert state.snapshot_need.lacks_state, "the state is there"
         assert state.log.first_position - 1 <= position <= state.durable, "the log does not go on from there"
-        state.snapshot_need = SnapshotNeed(False, None)
+        state.snapshot_need = SnapshotNeed(lacks_state=False, wanted=None)
         state.applied = state.applying = position
         return transitions.finish(state, EffectsBuilder())

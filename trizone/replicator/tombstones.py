@@ -1,8 +1,10 @@
-"""Delivers the last membership of a deleted global table to its other regions.
+"""Notifies the other regions of a global table that this region has deleted it, and of its last list of replicas.
 
-Regions exchange only the tables that they have. If a table is deleted before another region has learned of a removal,
-the exchange can no longer deliver that news. Auto-admin therefore keeps a *tombstone*, the deleted table's definition,
-until each of its regions that is still a peer has acknowledged it. `RegionMembership` drives this in every round.
+That list has an entry for each region, including removed ones. Regions normally learn of changes to it by periodically
+exchanging the definitions of the tables that they have. If a table is deleted before another region has learned of a
+removal, the exchange can no longer deliver that news. Auto-admin therefore keeps a *tombstone*, the deleted table's
+definition, until each of its regions that is still a peer has acknowledged it. `RegionMembership` drives this in every
+round.
 
 The tombstones of deleted items are a different thing: see `horizon.py`.
 """
@@ -24,7 +26,8 @@ from trizone.replicator.catalog import RegionCatalog, change_table
 from trizone.replicator.peers import CALL_TIMEOUT_S, PeerError, PeerRegions
 
 REDELIVERY_DELAY_S: Final = 2 * CALL_TIMEOUT_S
-"""A tombstone is delivered a second time after this delay, since a Join in flight may still create the replica."""
+"""A tombstone is delivered a second time after this delay, since a `Regions/Join` call, which asks the region to
+create its replica, may still be in flight."""
 BATCH_MAX: Final = 100
 
 _log = logging.getLogger(__name__)
@@ -42,7 +45,11 @@ class Tombstones:
         self._ack_times: dict[tuple[int, str], list[float]] = {}
 
     async def receive(self, request: regions_pb2.TombstonesRequest) -> regions_pb2.TombstonesReply:
-        """Serve `Regions/Tombstones`: merge each into the local table of its name, and acknowledge each success."""
+        """Serve `Regions/Tombstones`: merge each into the local table of its name, and acknowledge each success.
+
+        If there is no such table, or it is an unrelated one, nothing changes and that counts as a success. Nothing is
+        acknowledged while this region has no usable copy of its catalog, since every table would seem to be absent.
+        """
         reply = regions_pb2.TombstonesReply()
         await self._catalog.refresh()
         if request.to_region != self._region or not self._catalog.known:
@@ -70,7 +77,10 @@ class Tombstones:
             self._ack_times.setdefault((table, region), []).append(self._clock.boottime())
 
     def is_pending(self, name: str, region: str) -> bool:
-        """Return whether `region` has yet to acknowledge that an earlier table of this name was deleted."""
+        """Return whether `region` has yet to acknowledge that an earlier table of this name was deleted.
+
+        Until it has, `RegionMembership` does not ask it to create a replica of a new table of that name.
+        """
         tombstones = self._tombstones_for(region)
         return any(each.name == name and (each.id, region) not in self._ack_times for each in tombstones)
 
@@ -97,5 +107,9 @@ class Tombstones:
         return not times or (len(times) == 1 and self._clock.boottime() - times[0] >= REDELIVERY_DELAY_S)
 
     def _is_delivered(self, tombstone: Table) -> bool:
+        """Return whether each peer that has an entry in the tombstone has acknowledged it twice.
+
+        A peer that is too old for tombstones is sent none, so this one stays until that peer is upgraded or unlinked.
+        """
         linked = (region for region in self._peers.regions if replica_of(tombstone, region))
         return all(len(self._ack_times.get((tombstone.id, region), [])) > 1 for region in linked)

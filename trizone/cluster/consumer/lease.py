@@ -2,7 +2,8 @@
 
 The lease and the checkpoint are one stored value, `MappingProgress`, which is written conditionally. Every save raises
 its version, and so also renews the lease. consumer.py calls `acquire`, `keep` and `release`; the workers call `saved`
-and `held`.
+and `held`. The `Host` loads and stores the value, which is created with the mapping. An empty `owner` in it means that
+the lease is free.
 
 The owner saves every `RENEW_INTERVAL_S`. Others take over once the stored version has not changed for `TAKEOVER_S` on
 their own clocks. Checkpoints are safe under any timing, because only the stored owner can save. Timing only keeps two
@@ -46,7 +47,10 @@ class Lease:
         self._next_save = asyncio.Event()  # set once the next save to begin has succeeded
 
     async def acquire(self) -> MappingProgress:
-        """Wait until the lease is free or has expired, take it, and return the progress that was stored."""
+        """Wait until the lease is free or has expired, take it, and return the progress that was stored.
+
+        Nothing is stored if the mapping is being deleted. This then waits until the consumer cancels it.
+        """
         seen_version, seen_at = -1, 0.0
         while True:
             with contextlib.suppress(ApiError):
@@ -82,13 +86,16 @@ class Lease:
                     await asyncio.sleep(RETRY_INTERVAL_S)
 
     async def saved(self) -> None:
-        """Request a save, and return once the progress as of now is stored. It never returns if the lease is lost."""
+        """Request a save, and return once the progress as of now is stored.
+
+        If the lease is lost, this never returns: the consumer cancels its workers when `keep` ends.
+        """
         self._save_requested.set()
         await self._next_save.wait()
 
     @property
     def is_held(self) -> bool:
-        """Whether no other consumer can own the mapping now."""
+        """Whether no other consumer can own the mapping now. It has no meaning after `release`."""
         return self._clock.boottime() < self._held_until
 
     async def held(self) -> None:
@@ -97,13 +104,17 @@ class Lease:
             await self.saved()
 
     async def release(self, progress: MappingProgress) -> None:
-        """Save for the last time, so that the next owner need not wait. Raises ApiError."""
+        """Save for the last time, so that the next owner need not wait.
+
+        The workers must have stopped. Raises ApiError.
+        """
         await self._save(progress, "", self._owner)
 
     async def _save(self, progress: MappingProgress, owner: str, holder: str) -> bool:
         """Store the progress with `owner` as its owner, and extend the lease. Return False if the condition fails.
 
-        The condition is that `holder` owns the stored value or, if `holder` is empty, that its version has not changed.
+        `owner` is what is written, and `holder` is the condition: the stored value must be an earlier version that
+        `holder` owns. An empty `holder` accepts any owner, but only the version just before the one being written.
         """
         self._version += 1
         began, now_ms = self._clock.boottime(), int(self._clock.wall() * 1000)
