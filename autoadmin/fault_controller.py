@@ -68,7 +68,11 @@ class _AgentSession:
 class FaultController:
     """Serves the fault commands and the agents' streams, through `handlers`.
 
-    Adding or clearing a fault returns once every running process has put the change into effect.
+    Adding or clearing a fault returns once every running process has put the change into effect. If one has not
+    acknowledged it within `ACKNOWLEDGE_TIMEOUT_S`, the command succeeds anyway.
+
+    A restart is a kill that ends at once: `_add` publishes it, which kills the node, and then publishes its end, which
+    starts the node and waits for it.
     """
 
     def __init__(self, cluster_id: str, clock: Clock, supervise: Supervise) -> None:
@@ -80,7 +84,7 @@ class FaultController:
         self._active: dict[int, _FaultEntry] = {}
         self._ended: dict[int, _FaultEntry] = {}
         self._nodes: dict[str, NodeLocation] = {}  # by address, as the last `AddFault` listed them
-        self._expired_iterators: deque[str] = deque(maxlen=ENDED_MAX)
+        self._expired_iterators: deque[str] = deque(maxlen=ENDED_MAX)  # digests of streams' shard iterators
         self._state = FaultState()  # as last published
         self._stopped = StoppedNodes()  # as the supervisor last confirmed
         self._supervising = asyncio.Lock()
@@ -96,7 +100,10 @@ class FaultController:
         await self._tasks.stop()
 
     async def forget_all(self) -> list[FaultStatus]:
-        """End all faults, and return those that were set since the previous call."""
+        """End all faults, and return those that were set since the previous call.
+
+        The single-process server calls it when a test suite ends its faults (trizone/single_process/suite_control.py).
+        """
         await self._perform(messages.FaultCommand(self._cluster_id, messages.ClearFaults(None)))
         ended, self._ended = self._ended, {}
         return list(map(self._status, ended.values()))
@@ -173,7 +180,11 @@ class FaultController:
         return entry
 
     async def _await_agents(self, fault: Fault) -> None:
-        """Give the processes that must enforce this fault time to connect, in case they have just started."""
+        """Give the processes that must enforce this fault time to connect, in case they have just started.
+
+        Only replicators enforce `LINK_KINDS`, the faults between regions. `REQUEST_KINDS`, which count hits, need no
+        storage node. A new agent wakes this wait when it acknowledges its first state.
+        """
         names = {ROUTER, REPLICATOR} if fault.kind in LINK_KINDS else {ROUTER}
         if fault.kind not in REQUEST_KINDS:
             names |= {node.name for node in self._nodes.values()} - self._stopped.killed - self._stopped.frozen
@@ -214,7 +225,7 @@ class FaultController:
                 _log.warning("fault %d did not end cleanly: %s", id_, error)
 
         self._end([id_])
-        self._tasks.restarting("fault_expiry", publish)
+        self._tasks.restarting("fault_expiry", publish)  # a new task, which runs again after an unexpected error
 
     async def _publish(self) -> None:
         """Send the active faults to all agents, stop or start nodes to match, and wait for the acknowledgements.

@@ -6,6 +6,17 @@ backup's own manifest lists them, so that they stay when the table's manifest dr
 
 A *system backup* is the one taken when a table is deleted; only such a backup has `expires` set. A *parent* is the
 archive folder from which this cluster's history forked, after a rollback or a copy of the cluster.
+
+`saved` is the table's manifest as last written (`TableManifest`). These of its attributes matter here:
+- `cursors` is empty unless the archive *follows* the table, that is, keeps reading its changes. It then has all
+  changes from the time `origin` to the time `through`. No time in the manifest is above `clock`.
+- `damaged` names the unreadable objects, and `miscounted` the snapshots that gave a wrong count or a corrupt item.
+- `damaged_at` requests a new snapshot: once `through` reaches it, a snapshot that began before it is replaced.
+- `sealed_since` is the time from which all changes are in encrypted (*sealed*) runs.
+- `lists` has the snapshots and the lists of older runs.
+
+The writer's `claim` is this leader's right to write the folder (`FolderClaim`). The *sweeper* deletes the objects that
+no manifest names.
 """
 
 from __future__ import annotations
@@ -110,7 +121,7 @@ class BackupKeeper:
             now = self._context.clock.boottime()
             self._failures = {key: each for key, each in self._failures.items() if now - each[0] < TRY_AGAIN_S}
             creating, unlisted = self.without_failed(needs.creating), self.without_failed(needs.unlisted)
-            with contextlib.suppress(NoRoomToCopyError):
+            with contextlib.suppress(NoRoomToCopyError):  # a later step tries again; the writer sets `lacks_room`
                 self.is_busy = await self._verify_next(creating) or await self._adopt(unlisted)
 
     async def _record_deletions(self, deleted: dict[str, str]) -> None:
@@ -122,7 +133,7 @@ class BackupKeeper:
         stored = await self._folder.backup_names()
         for name in deleted.values():
             if name in stored:
-                await self._writer.retire(name, b"")
+                await self._writer.retire(name, b"")  # an empty marker: the manifest itself stays where it is
         await self._context.control.change(lambda old: with_records(old, DELETED_BACKUPS, dict.fromkeys(deleted)))
         self._sweeper.soon()
 
@@ -168,6 +179,7 @@ class BackupKeeper:
         if saved.snapshot_for(time) is None:
             await self._use_backup_manifest(time, backups)
             return True
+        # Whether the changes from `time` on are archived and keep coming, so that a new snapshot can restore `time`.
         is_followed = bool(saved.cursors) and saved.origin <= time
         must_be_encrypted = is_followed and saved.keys is not None and saved.sealed_since <= time
         later = [each for each in saved.snapshots if each.first > time and saved.origin <= time]
@@ -186,6 +198,7 @@ class BackupKeeper:
                 self._verification = _Verification(snapshot, contents)
                 return True
         saved = self._writer.saved
+        # Wait if a requested snapshot is not due yet, or if one is due. With 0 days, mere age makes none due.
         if is_followed and (saved.through < saved.damaged_at or needs_snapshot(saved, 0)):
             return False
         system_backups = {key: backup for key, backup in backups.items() if backup.expires}
@@ -200,7 +213,7 @@ class BackupKeeper:
         """Start a verification from a system backup's own manifest, because the table's manifest lacks its moment.
 
         A parent may have finished this backup. If not, it fails for now: the parent may finish it before the next
-        attempt.
+        attempt. Backups of one moment are published with the same contents, so the first one's manifest serves for all.
         """
         try:
             stored = await self._folder.backup(names.backup_name(min(backups), time))
@@ -258,9 +271,9 @@ class BackupKeeper:
         """Mark the backups as available if the items that were read match the table's count; else reject the snapshot.
 
         The count is ignored for a snapshot from after the backup's moment. Such a snapshot has passed the stores' row
-        sums, which are stronger evidence than their counts.
+        sums, the storage nodes' checksums over their rows, which are stronger evidence than their counts.
         """
-        # The exact counts that differ from what was read.
+        # The counts that differ from what was read. `exact`: the storage nodes counted at exactly the backup's moment.
         counts = {backup.items for backup in backups.values() if backup.exact} - {reading.items}
         if counts and (reading.snapshot is None or reading.snapshot.first <= reading.contents.time):
             reason = f"it has {reading.items} items, and the table had {min(counts)}"
@@ -290,7 +303,10 @@ class BackupKeeper:
         await self._writer.save(replace(saved, damaged_at=saved.clock + 1, miscounted=miscounted))
 
     async def _publish(self, key: str, backup: Backup, contents: Contents) -> Backup:
-        """Write the backup's manifest if the feature level allows it, and return the finished catalog record."""
+        """Write the backup's manifest, and return the finished catalog record.
+
+        No manifest is written until the cluster has the feature level ARCHIVE_HISTORIES (`claim.has_histories`).
+        """
         claim, folder = self._writer.claim, self._folder
         if contents.keys is not None:  # a restore gives the new table the key that the record names
             backup = replace(backup, table=replace(backup.table, sse_key=contents.keys.chosen))
@@ -298,7 +314,7 @@ class BackupKeeper:
         if claim.has_histories:
             document = encode_document(BackupManifest(key, finished, contents))
             await claim.put(folder.backups + names.backup_name(key, contents.time), document)
-            await claim.check(fresh=True)
+            await claim.check(fresh=True)  # raises if the claim was lost during the write
             self._sweeper.later()
         return finished
 
@@ -310,7 +326,7 @@ class BackupKeeper:
     async def _adopt(self, unlisted: dict[str, Backup]) -> bool:
         """Do one step of adopting a finished backup that has no manifest in this folder. Return whether there was work.
 
-        Such a backup was made by release 288832b, which wrote no backup manifests, or is inherited from a parent. It
+        Such a backup is inherited from a parent, or was made by release 0.2.0, which wrote no backup manifests. It
         gets a manifest and copies of its runs, and its catalog record then points here.
         """
         if self._adopting is None or self._adopting[0] not in unlisted:

@@ -1,10 +1,16 @@
 """Manages this node's peers: outgoing links, heartbeats (*beats*) in both directions, and incoming frames.
 
 A *frame* is one message between two nodes, with the appends, votes or beat of many partitions. `links.py` sends this
-node's frames; `Peers.serve` receives those of other nodes and passes their content to the replicas.
+node's frames; `Peers.serve` receives those of other nodes and passes their content to the replicas. A *lane* is one
+stream of a link. Beats and votes take a separate *control lane* while large batches of entries are in flight.
 
-Every frame names the *incarnations* of both nodes, which rise with each start. It also carries a *stamp* for the roll
-call, which detects a node that has lost flushed data (`replication/roll_call.py`).
+Catalog updates call `know`, `meet` and `forget`, and the replica registry calls `meet` and `opened`. The loop in
+`elections.py` calls `beat` and `overdue`. An *epoch* is a Raft term.
+
+Every frame names the *incarnations* of both nodes, which rise with each start. It also carries a *stamp*: the sender's
+count of log flushes, and the highest count that it has heard from the receiver. A node that hears of a higher count
+than its own has lost flushed data, and must not vote or acknowledge again. So after a start, it waits a while for its
+peers' stamps. This is the *roll call* (`replication/roll_call.py`); a frame with `roll_call` set asks for a stamp.
 """
 
 from __future__ import annotations
@@ -114,9 +120,11 @@ class Peers:
         self._sent_flushes: dict[int, int] = {}  # the count of flushes in the last frame, by node
         self._greet_at = NEVER
         self.has_control_lanes = has_control_lanes
+        """Returns whether the cluster's feature level allows control lanes. The links call it."""
         self.leads: dict[int, LeaderBeats] = {}
         self.follows: dict[int, FollowerBeats] = {}
         self.lateness = Lateness(timing)
+        """Measures this node's stalls and late votes, by which its election timeouts are extended."""
         self.short_of_space = False
         """What this node's frames say about its disk."""
         self.short_nodes: set[int] = set()
@@ -134,7 +142,8 @@ class Peers:
         self._links: dict[int, PeerLink] = {}
         self._link_tasks: dict[int, asyncio.Task[None]] = {}
         self._incarnations: dict[int, int] = {}  # the newest known incarnation, by node
-        self._addressed: dict[int, int] = {}  # the incarnation on the current connection, by node
+        # By node: the incarnation to which frames are addressed. A new connection clears it, and any then accepts them.
+        self._to_incarnations: dict[int, int] = {}
         self._newest_beats: dict[int, int] = {}  # their sequence numbers, by node
         self._early_votes: dict[int, deque[Message]] = {}  # by partition whose replica is not open yet
         self._early_leaders: dict[int, int] = {}  # by partition: the first leader whose entries came too early
@@ -241,16 +250,17 @@ class Peers:
             from_node=self._identity.node,
             to_node=to_node,
             from_incarnation=self._identity.incarnation,
-            to_incarnation=self._addressed.get(to_node, 0),
+            to_incarnation=self._to_incarnations.get(to_node, 0),
             short_of_space=self.short_of_space,
             stamp=self._roll_call.stamp(to_node),
         )
 
     def accepts(self, frame: replication_pb2.PeerFrame) -> bool:
-        """Return whether the frame is for this node's current incarnation, and not from an old one of its sender.
+        """Record what an incoming frame says about its sender, and return whether its content may be used.
 
-        Also checks its stamp. For an accepted frame, it links to the sender, and records its incarnation and whether it
-        is short of space.
+        It must be for this node's current incarnation (or 0, for any), and not from an old one of its sender. Its stamp
+        must not show that either node has lost data. For an accepted frame, this links to the sender, and records its
+        incarnation and whether it is short of space.
         """
         mine = self._identity
         if not (self._is_addressed(frame) and self._roll_call.hear(frame.from_node, frame.stamp)):
@@ -261,7 +271,7 @@ class Peers:
             return False
         if frame.from_node not in self._met:  # its catalog or its log is ahead
             self.meet(frame.from_node)
-        self._incarnations[frame.from_node] = self._addressed[frame.from_node] = frame.from_incarnation
+        self._incarnations[frame.from_node] = self._to_incarnations[frame.from_node] = frame.from_incarnation
         if frame.short_of_space:
             self.short_nodes.add(frame.from_node)
         elif self.short_nodes:
@@ -282,7 +292,7 @@ class Peers:
 
     def connected(self, link: PeerLink) -> None:
         """Forget what was sent to the node and greet it, because a new stream may lead to a new incarnation."""
-        self._addressed.pop(link.node, None)
+        self._to_incarnations.pop(link.node, None)
         self._sent_flushes.pop(link.node, None)
         self._greet(link)
 
@@ -345,7 +355,11 @@ class Peers:
                 hosted.step_append(append_from_wire(append), append.entries, partial(batch.reply, append.partition))
 
     def _take_beat(self, frame: replication_pb2.PeerFrame, outbox: Outbox) -> None:
-        """Answer a beat, then pass its commit positions and withdrawn leaders to the local followers."""
+        """Answer a beat, then pass its commit positions and withdrawn leaders to the local followers.
+
+        `enrolled` lists the partitions that the sender leads, with their epochs. The reply's `unfollowed` lists those
+        that do not follow it here. `withdrawn` are those that it no longer leads.
+        """
         beats = self.follows.get(frame.from_node)
         if beats is None or frame.beat.sequence < self._newest_beats.get(frame.from_node, 0):
             return  # a beat on the control lane may have overtaken this one
@@ -388,7 +402,9 @@ class Peers:
                 del self._early_votes[next(iter(self._early_votes))]
 
     def _step_vote(self, hosted: HostedReplica, message: Message) -> None:
+        """Deliver an election message, or drop it if the roll call does not admit the replica."""
         if self.admits(hosted):
+            # After a real vote (not a pre-vote), the next flush also saves the peers' counts of flushes.
             self._witness.has_heard_votes |= is_binding_vote(message)
             hosted.step(message)
 

@@ -3,6 +3,8 @@
 Where nodes share cores and a disk, the second follower's messages and syncs only delay the first one's
 (docs/developing/decisions/0021-hot-paths.md). Commit rules do not change. If the first follower stalls, the second
 overtakes it within the delay, and is then sent to first.
+
+The node's replica events (storagenode/events.py) call `wake` whenever a leader has entries for a follower.
 """
 
 from __future__ import annotations
@@ -38,17 +40,23 @@ class ThriftySending:
             link.wake(hosted, peer)
 
     def _may_defer(self, hosted: HostedReplica, peer: int, link: PeerLink) -> bool:
-        """Return whether `peer` can wait, because the other follower completes the quorum and answers quickly."""
+        """Return whether `peer` can wait, because the other follower completes the quorum and answers quickly.
+
+        `substitute_for` returns None unless there are three voters and the other follower is at least as far as `peer`.
+        If the two are level, the one on the higher node waits, so they do not both wait. Nothing is deferred if the
+        link's last batch was over half full already. `round_trip` is how long a link's last batch took.
+        """
         substitute = hosted.replica.sending.substitute_for(peer)
         if substitute is None or link.sends_large_batches:
             return False
-        other, is_ahead = substitute
+        other, is_other_ahead = substitute
         other_link = self._link(hosted.node_of(other))
         if other_link is None or other_link.round_trip > self._delay:
             return False
-        return is_ahead or other_link.node < link.node  # by node, so that all partitions spare the same one
+        return is_other_ahead or other_link.node < link.node  # by node, so that all partitions spare the same one
 
     def _wake_deferred(self) -> None:
+        """Wake the links of all deferred followers. A replica that has stopped leading meanwhile sends nothing."""
         deferred, self._deferred = self._deferred, {}
         for hosted, peer in deferred:
             if (link := self._link(hosted.node_of(peer))) is not None:

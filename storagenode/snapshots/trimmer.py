@@ -2,6 +2,9 @@
 
 `keeper` calls it periodically and after each snapshot. `source` pins the entries that follow a snapshot while a
 follower fetches it. The flusher does the deletion, between two flushes.
+
+The fuller the log, the less is kept. `KEEP_FOR_ALL` and `KEEP_FOR_LIVE` are the shares of its bound up to which entries
+stay for all followers and for live ones. A *log replica* votes and stores the log, but has no items.
 """
 
 from __future__ import annotations
@@ -30,7 +33,10 @@ class LogTrimmer:
         self._damaged_segments = parts.damaged_segments
         self._ages = SegmentAges()
         self._released_to: dict[int, int] = parts.replicas.notes()
-        """Partition → the last position that its log replica has released, even if that record is not flushed yet."""
+        """Partition → the last position that its log replica has released, even if that record is not flushed yet.
+
+        An entry is removed when its replica is dropped.
+        """
         self.sending: dict[int, int] = {}
         """Partition → position of its snapshot that a follower is fetching."""
 
@@ -53,24 +59,34 @@ class LogTrimmer:
         return self.fullness() > KEEP_FOR_LIVE
 
     def fullness(self) -> float:
-        """Return the log's size as a share of its bound; at least `KEEP_FOR_LIVE` if the disk is short of space."""
+        """Return the log's size as a share of its bound; at least `KEEP_FOR_LIVE` if the disk is short of space.
+
+        A shortage thus stops keeping entries for dead followers, but does not by itself make `is_urgent` true.
+        """
         share = self._log.size / self._settings.log_bytes_max
         return max(share, KEEP_FOR_LIVE) if self._space.short else share
 
     def trim(self) -> None:
         """Trim the unneeded segments after the current flush."""
         if self._log.oldest_segment < self._log.current_segment:  # else spare the pass over every partition
+            # The flusher calls the function again just before it trims: more may be needed by the end of the flush.
             self._flusher.trim_before(self._oldest_needed(), self._oldest_needed, self._on_trimmed)
 
     def _oldest_needed(self) -> int:
-        """Return the oldest segment that is still needed."""
+        """Return the oldest segment that is still needed.
+
+        One pass over the partitions computes two bounds, and the higher one wins. `floor` is the usual one: it keeps
+        recent segments, and what local replicas, followers and snapshot transfers need. `damage_floor` gets rid of
+        damaged segments: it lies just after the newest, unless a local replica needs an older one. It ignores age,
+        followers and transfers. Without damage it is at most 1.
+        """
         log, now, fullness = self._log, self._clock.boottime(), self.fullness()
         floor = log.current_segment
         if fullness <= KEEP_FOR_LIVE:
             floor = min(floor, self._ages.oldest_full_after(now - self._settings.log_keep_seconds, floor))
         replicas = {hosted.partition_id: hosted for hosted in self._replicas}
-        # Segments up to a damaged one go as soon as this node's own replicas allow it, whatever followers need.
-        own_floor = self._damaged_segments.newest + 1
+        damage_floor = self._damaged_segments.newest + 1
+        # Says by node whether to keep the entries that its followers lack. None keeps them for no follower.
         keeps_for = None if fullness > KEEP_FOR_LIVE else (self._is_live if fullness > KEEP_FOR_ALL else _every_node)
         for partition in log.partitions():
             hosted = replicas.get(partition)
@@ -82,8 +98,8 @@ class LogTrimmer:
             floor = floor if segment is None else min(floor, segment)
             own = needed if hosted is None else first_needed(hosted, log, None, None)
             own_segment = log.segment_needed(partition, own)
-            own_floor = own_floor if own_segment is None else min(own_floor, own_segment)
-        return max(floor, own_floor)
+            damage_floor = damage_floor if own_segment is None else min(damage_floor, own_segment)
+        return max(floor, damage_floor)
 
     def _release_log_replica_entries(self) -> None:
         """Let log replicas trim the entries that every live full replica has, which are those up to `replica.held`.

@@ -111,23 +111,28 @@ class _RowEvaluator:
 
 
 def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:
-    """Evaluate the next rows of `request` into `page`, and return whether the page is finished. Raises CorruptItem."""
+    """Evaluate the next rows of `request` into `page`, and return whether the page is finished. Raises CorruptItem.
+
+    Rows are scanned one by one, and `codec.opened` verifies each one's checksum, which covers its key. An encrypted
+    store has a faster bulk read for unmodified rows, `read_page`, which stops by the same rule as the loop: after
+    `rows_max` rows, or with the row that reaches the slice's byte limit.
+    """
     start, end = _remaining_range(request, page)
     page.index = request.index
-    prefix = layout.index_key(request.index, b"") if request.index else b""
+    prefix = layout.index_key(request.index, b"") if request.index else b""  # as an entry's checksum has it
     # Without any of these options, rows go into the page as they are stored.
     is_verbatim = not (request.filter or request.projection or request.fetch or request.count_only)
     evaluator = None if is_verbatim else _RowEvaluator(store, request, page, schema)
     opened, items = codec.opened, page.items
     used = page.size + page.fetched_size  # the bytes that count towards the page's limit
-    used_max = request.max_bytes or sys.maxsize  # the row that exceeds it is the last of the page
-    slice_end = min(used + SLICE_BYTES, used_max + 1)
+    page_used_max = request.max_bytes or sys.maxsize  # the row that exceeds it is the last of the page
+    slice_used_max = min(used + SLICE_BYTES, page_used_max + 1)  # the slice stops when `used` reaches it
     rows_max = min(request.limit - page.scanned_count, SLICE_ROWS) if request.limit else SLICE_ROWS
     rows, slice_size, finished = 0, 0, True
     last_key, last_body = page.last_key, page.last_body
     if is_verbatim and not isinstance(store, RowHistory) and store.encrypted:  # faster than decrypting in a scan
         low, high = layout.row_range(start, end, request.index)
-        key, bodies, slice_size = store.read_page(low, high, rows_max, slice_end - used, reverse=request.reverse)
+        key, bodies, slice_size = store.read_page(low, high, rows_max, slice_used_max - used, reverse=request.reverse)
         if rows := len(bodies):
             last_key, last_body = key[len(layout.row_prefix(request.index)) :], bodies[-1]
             items += bodies
@@ -144,11 +149,11 @@ def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: P
                     items.append(body)
                 else:
                     used += evaluator.add(body)
-                if rows == rows_max or used >= slice_end:
+                if rows == rows_max or used >= slice_used_max:
                     break
-    if rows and (rows == rows_max or used >= slice_end):
+    if rows and (rows == rows_max or used >= slice_used_max):
         # The slice stopped before the range's end. That ends the page only if one of the page's own limits is reached.
-        finished = page.more = used > used_max or page.scanned_count + rows == request.limit
+        finished = page.more = used > page_used_max or page.scanned_count + rows == request.limit
     if is_verbatim:  # otherwise the evaluator has counted
         page.count += rows
     page.scanned_count += rows
@@ -178,7 +183,7 @@ def reply_of(page: PartitionPage, schema: Table) -> storage_pb2.QueryReply:
     if page.more:
         item = load(page.last_body)
         reply.last_key = page.last_key
-        names = schema.paging_attributes
+        names = schema.paging_attributes  # a tuple, so `+=` leaves the schema alone
         if page.index:
             names += schema.local_indexes[page.index - 1].keys.attributes
         reply.last_key_attributes = dump({name: item[name] for name in names})

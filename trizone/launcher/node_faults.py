@@ -2,6 +2,8 @@
 
 The launcher of `trizone up` listens on a Unix socket, which only its own user may use. Auto-admin's fault controller
 sends one JSON line for each change, with all nodes that must be killed or frozen now, and gets one line in reply.
+Auto-admin is the launcher's child, so it finds the socket by its parent's pid (autoadmin/launcher_client.py). It keeps
+one connection open, and no other client is expected.
 """
 
 from __future__ import annotations
@@ -27,7 +29,11 @@ async def serve_node_faults(cluster_id: str, nodes: Mapping[str, Child]) -> Asyn
     """
 
     async def apply(stopped: StoppedNodes) -> FaultReply:
-        """Kill or freeze the named nodes, and let all others run."""
+        """Kill or freeze the named nodes, and let all others run.
+
+        A killed node gets SIGKILL and is not restarted, and a frozen one gets SIGSTOP. A node that this launcher did
+        not start cannot be killed. It can be frozen, because the transports hold back a frozen node's messages anyway.
+        """
         if unknown := stopped.killed - nodes.keys():
             return FaultReply(error=f"trizone up did not start the node {min(unknown)}; use freeze.")
         for name, child in nodes.items():

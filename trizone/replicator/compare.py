@@ -5,6 +5,9 @@ rows, and each keeps the winners; this is called *mending*. A differing range is
 changes in flight also cause differences. Under steady writes some remain, so only a repair of a write that replication
 had delivered is logged as an error.
 
+Checksums cover the items, but not the *tombstones* that deletes leave. A row's *stamp* is the hybrid logical timestamp
+of its last write.
+
 The replicator compares periodically, after a region has left, and for `trizone regions compare`.
 """
 
@@ -150,6 +153,7 @@ class Comparer:
         if theirs is None or own is None:
             result.error = f"Region {region} has no replica of the table"
             return result
+        # `since` identifies a replica, so that a region that left and rejoined is not taken for its earlier replica.
         name = regions_pb2.TableName(
             region=self._region, to_region=region, table=table.name, since=theirs.since, life=own.since
         )
@@ -251,7 +255,12 @@ class Comparer:
         result: regions_pb2.Comparison,
         repair: _Repair,
     ) -> None:
-        """Exchange the range's rows in both directions, deletes first."""
+        """Exchange the range's rows in both directions.
+
+        Tombstones go first, so an item that one of them supersedes is gone before the items are sent. Each page carries
+        `read_ms`, the time at which it was read. Storage nodes refuse old pages, because a tombstone that superseded
+        one of their rows may have been collected since.
+        """
         wire = range_.to_wire()
         for tombstones in (True, False):
             after, more = b"", True
@@ -289,7 +298,7 @@ class Comparer:
                 continue
             try:
                 reply = (await self._requests.call(Call.to(partition, table, read))).range
-            except PartitionSplitError:
+            except PartitionSplitError:  # start over: the executor's topology includes the splits that it has met
                 return await self._rows_here(table, range_, after, tombstones=tombstones)
             if reply.rows:
                 # If the range goes on in the next partition, the caller must ask again even when this one has no more.

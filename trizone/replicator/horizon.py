@@ -2,8 +2,10 @@
 
 A *stamp* is a write's hybrid logical timestamp. Each region reports its *settled* stamps: up to which stamp each other
 region has all its past and future writes. The minimum of these is the *horizon*. Up to it, every delete and every write
-that it supersedes has been applied everywhere, so no item can be resurrected. Tombstones stay a little longer, so that
-rows in a running comparison are not mistaken for new ones.
+that it supersedes has been applied everywhere, so no item can be resurrected. Tombstones stay a little longer: a
+comparison of regions (compare.py) may have read an item before its delete, and would otherwise write it back.
+
+A table's `receiving_regions` are its other regions, except those that are leaving or have left.
 
 An idle partition would hold the horizon back. So requests carry a wall time, `settle_ms`, above which the partition
 must stamp all later writes.
@@ -104,7 +106,7 @@ class Horizon:
 
     async def round(self) -> None:
         """Collect the tombstones of every eventually consistent global table. A failed one waits for the next round."""
-        for table in filter(is_global, self._catalog.global_tables()):
+        for table in filter(is_global, self._catalog.global_tables()):  # false for strongly consistent ones
             try:
                 await self._collect(table)
             except (ApiError, PeerError) as error:
@@ -113,8 +115,9 @@ class Horizon:
     async def _collect(self, table: Table) -> None:
         """Record the table's horizon, and delete tombstones up to one that was recorded at least `retention_s` ago."""
         now = self._clock.boottime()
+        # A partition that has applied a later stamp needs no log entry to settle, so a past time spares the busy ones.
         settle_ms = int((self._clock.wall() - self._retention_s / 2) * 1000)
-        _, has_tombstones = await self._settled_here(table, 0)
+        _, has_tombstones = await self._settled_here(table, 0)  # 0 only asks, and advances no partition's clock
         if not has_tombstones:
             return
         horizon = await self._settled_everywhere(table, settle_ms)
@@ -129,7 +132,10 @@ class Horizon:
             )
 
     async def delivered(self, table: Table) -> int:
-        """Return a recent stamp up to which every region has every write. Raises ApiError or PeerError."""
+        """Return a recent stamp up to which every region has every write. Raises ApiError or PeerError.
+
+        A comparison of regions calls it to distinguish real differences from writes that are still in flight.
+        """
         settle_ms = int(self._clock.wall() * 1000)
         await self._settled_everywhere(table, settle_ms)  # this advances the clocks of idle partitions
         await asyncio.sleep(SETTLE_DELAY_S)
@@ -148,7 +154,7 @@ class Horizon:
         """Return this region's settled stamp for each other region, and whether the table has tombstones here."""
         settled: dict[str, int] = {}
         has_tombstones = False
-        # A table that has lost all its other regions still says whether it holds tombstones.
+        # A table that has lost all its other regions still says whether it holds tombstones: ("", 0) stands in for one.
         regions = [(replica.region, replica.number) for replica in receiving_regions(table)] or [("", 0)]
         for region, number in regions:
             for partition in self._catalog.topology.partitions_of(table.id):
@@ -165,6 +171,7 @@ class Horizon:
         theirs, own = replica_of(table, region), replica_of(table, self._region)
         assert theirs is not None
         assert own is not None
+        # `since` identifies a replica, so that a region that left and rejoined is not taken for its earlier replica.
         request = regions_pb2.HorizonRequest(
             table=regions_pb2.TableName(
                 region=self._region,

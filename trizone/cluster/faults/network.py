@@ -65,6 +65,7 @@ class _GatedStream:
         await self._stream.send(message)
 
     def send_at_once(self, message: bytes) -> bool:
+        """Send without waiting, or return False. The caller then falls back on `send`, which waits out a fault."""
         return not self._link.outgoing_blocked and self._stream.send_at_once(message)
 
     async def receive(self) -> bytes | None:
@@ -102,7 +103,11 @@ class GatedTransport:
         return await self._transport.serve(address, self._regions.guarded(handlers))
 
     async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
-        """Make a call, holding the request and the reply while they are blocked. Raises CutOffError after `timeout`."""
+        """Make a call, holding the request and the reply while they are blocked.
+
+        Raises CutOffError if either is held for `timeout`. The two waits and the call itself each get the whole
+        `timeout`.
+        """
         if is_between_regions(method):
             return await self._regions.call(address, method, message, timeout)
         link = self._link(address)
@@ -128,7 +133,7 @@ class GatedTransport:
         await self._transport.close()
 
     async def stop(self) -> None:
-        """End the background work of the faults, and leave the wrapped transport open."""
+        """End the background work of the faults, and leave the wrapped transport open. `FaultAgent` calls it."""
         await self._regions.close()
 
     def _link(self, address: str) -> _GatedLink:

@@ -1,7 +1,18 @@
 """Describes each kind of request to a storage node in one table, `BY_TYPE`, by the class of its protobuf message.
 
 Routers consult it to batch, route and shed requests. Storage nodes consult it to check a request's keys, and to decide
-what a full disk still accepts. A new operation needs one row here.
+what a full disk still accepts. A new operation needs one row here; proto/storage.proto describes the operations.
+
+A router's code submits *calls*, and some operations are only the forms in which calls are sent:
+- `Writes` are several writes to one partition. Until the cluster has the feature level MULTI_WRITES, they are sent as
+  a `Transact` if they are atomic, and otherwise as a `Batch`.
+- `Prepare` and `Finish` are the two phases of a transaction. Groups of them are sent as `Prepares` and `Commits`.
+- `PlainPut` is no protobuf message, but a cheaper stand-in for a `Put` without a condition or return values.
+
+The router reads `writes_items` and `may_be_held` from the call's row, so the rows of `Transact`, `Batch`, `Prepares`
+and `Commits` do not set them.
+
+A *journal* is the log that orders the writes of a strongly consistent global table across regions.
 """
 
 from __future__ import annotations
@@ -35,11 +46,15 @@ class Kind(msgspec.Struct, frozen=True):
     keys: Callable[[Any], Sequence[bytes]] = _no_keys
     """Returns the row keys that the partition must own."""
     reads: bool = False
-    """Whether it is a read: it adds nothing to the log for its own sake."""
+    """Whether the node passes it to its read handler instead of its write handler (storagenode/serving/dispatch.py).
+
+    It then does not wait until the partition has room for more writes. Maintenance that the read handler serves may
+    still add log entries: `DropTombstones` and `ReadRegion` do.
+    """
     reads_items: bool = False
     """Whether it reads items for a client."""
     writes_items: bool = False
-    """Whether it is a client's write that global indexes must follow."""
+    """Whether it is a client's write that global indexes must follow, so that index reads may wait for it."""
     one_item: bool = False
     """Whether it concerns a single item, so that after a split it goes to the child that owns the key."""
     ends_transaction: bool = False
@@ -73,7 +88,10 @@ def _keys_of_all(calls: Iterable[pb.Prepare | pb.Finish]) -> Sequence[bytes]:
 
 
 def _only_deletes(writes: pb.Writes) -> bool:
-    """Return whether these writes are independent deletes, with no put or update and not a transaction."""
+    """Return whether these writes are independent deletes, with no put or update and not a transaction.
+
+    `items` has the JSON of each plain put, and empty bytes for each plain delete. `actions` has the other writes.
+    """
     return not writes.atomic and not any(writes.items) and all(each.HasField("delete") for each in writes.actions)
 
 
@@ -86,7 +104,7 @@ BY_TYPE: Final[dict[type, Kind]] = {
     pb.ReadStream: Kind("read_stream", reads=True, reads_items=True),
     pb.Statistics: Kind(
         "statistics", reads=True, is_bulk=lambda read: bool(read.archive.items_from or read.archive.verify)
-    ),
+    ),  # with these options, it reads the partition's items for the archive
     pb.Put: _PUT,
     PlainPut: _PUT,
     pb.Update: Kind("update", _key, writes_items=True, one_item=True, may_be_held=_always),
@@ -96,10 +114,11 @@ BY_TYPE: Final[dict[type, Kind]] = {
         _keys,
         writes_items=True,
         may_be_held=lambda writes: writes.atomic,  # a batch already carries many writes
+        # A journal sets `adds_no_items` on its votes, barriers and deletes.
         needs_no_space=lambda writes: writes.adds_no_items or _only_deletes(writes),
         is_bulk=lambda writes: writes.unmetered,  # imports and restores
     ),
-    pb.Batch: Kind("batch", _keys, needs_no_space=lambda batch: not any(batch.items)),
+    pb.Batch: Kind("batch", _keys, needs_no_space=lambda batch: not any(batch.items)),  # an empty item is a delete
     pb.Transact: Kind("transact", _action_keys),
     pb.Prepare: Kind("prepare", _action_keys, may_be_held=_always),
     pb.Prepares: Kind("prepares", lambda group: _keys_of_all(group.prepares[:])),
@@ -112,11 +131,13 @@ BY_TYPE: Final[dict[type, Kind]] = {
     pb.IndexWrite: Kind("index_write", _row_keys),
     # The journal's copy is on this region's disks already, and deletes that free space may follow it.
     pb.RegionalWrite: Kind("regional_write", _row_keys, needs_no_space=lambda write: write.from_journal),
+    # Asks what these writes would do to a table with a journal, and changes no item.
     pb.Evaluate: Kind(
         "evaluate", _action_keys, needs_no_space=lambda op: all(each.HasField("delete") for each in op.actions)
     ),
     pb.ReadChanges: Kind("read_changes", reads=True),
     pb.ReadRegion: Kind("read_region", reads=True),
+    # It deletes, but must have `reads`: the read handler finds the old tombstones, and proposes their deletion itself.
     pb.DropTombstones: Kind("drop_tombstones", reads=True),
     pb.Digest: Kind("digest", reads=True, is_bulk=_always),  # comparisons of regions
     pb.ReadRange: Kind("read_range", reads=True, is_bulk=_always),

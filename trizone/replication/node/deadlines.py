@@ -1,4 +1,7 @@
-"""A priority queue with at most one deadline per partition, so that one timer can serve all replicas of a node."""
+"""A priority queue with at most one deadline per partition, so that one timer can serve all replicas of a node.
+
+The storage node's election scheduler (storagenode/replicas/campaigns.py) uses it. Times are seconds on its clock.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,10 @@ class Deadlines:
         return heap[0][0] if heap else inf
 
     def pop_due(self, now: float, limit: int) -> list[int]:
-        """Remove and return up to `limit` partitions whose deadline has come, earliest first."""
+        """Remove and return up to `limit` partitions whose deadline has come, earliest first.
+
+        The limit bounds the caller's work in one turn of the event loop, so that heartbeats get through in between.
+        """
         due: list[int] = []
         while len(due) < limit and self.earliest() <= now:
             due.append(heappop(self._heap)[1])
