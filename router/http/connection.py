@@ -4,7 +4,9 @@
 methods, and each complete request goes to `server.handle`. Requests may be pipelined, and responses keep their order.
 
 A large body is read only once it has *room*: a reservation in the `BodyIntake`, which bounds the memory of the bodies
-that arrive on all connections. Until then it stays in the socket.
+that arrive on all connections. Until then it stays in the socket. A body that waits too long is read and discarded,
+and its request is dispatched with `is_refused`, which the handler answers as overload. Apart from reservations,
+`intake.arriving` counts the bytes held of all incomplete bodies, small ones too, and has a hard limit.
 """
 
 from __future__ import annotations
@@ -99,7 +101,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         self._body: list[bytes] = []
         self._body_size = 0
         self._intake_bytes = 0  # this connection's share of `intake.arriving`
-        self._room: Reservation | None = None  # for the large body that is arriving
+        self._room: Reservation | None = None  # for the large body that is arriving: waiting, granted or refused
         self._unwritten = 0  # bytes of replies that the socket has not taken
         self._unsent = 0  # those, and the replies that wait behind an unanswered request
         self._head_bytes = 0  # bytes received since the last whole request or part of a body; limits a head
@@ -144,6 +146,8 @@ class HttpConnection(asyncio.BufferedProtocol):
         """Handle the client's half-close: send the pending responses, then close. True keeps the socket open."""
         self._is_half_closed = True
         self._become_finishing()
+        # An exchange keeps its request until it is answered. `has_left` only marks the request, so that it is refused
+        # if it has to wait for its turn. `_abandon` also gives up the work that has begun.
         unanswered = [exchange for exchange in self._pending if exchange.request is not None]
         for exchange in unanswered:
             assert exchange.request is not None
@@ -163,7 +167,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         self._is_writable = True
         self._waiting_since = self.server.now
         if isinstance(self._transport, PacedTlsTransport):
-            self._transport.feed()  # which may pause writing again
+            self._transport.feed()  # writes the output that it held back, which may pause writing again
         if self._is_writable:
             self._unwritten = 0
             self._count_unsent()
@@ -227,6 +231,7 @@ class HttpConnection(asyncio.BufferedProtocol):
             return
         headers_max = self.server.headers_max
         # The received bytes may include a body, so count exactly only if they could exceed the limit.
+        # A count of 0 proves nothing: an earlier request in the same read has reset it.
         if not 0 < self._head_bytes <= headers_max and size_of_head(self._target, self._headers) > headers_max:
             self._reject(refusal(400, "The headers are too long."))
         elif b"expect" in self._headers and announced(self._headers) <= self.server.body_max:
@@ -270,15 +275,16 @@ class HttpConnection(asyncio.BufferedProtocol):
         self._body, self._body_size = [], 0
         if self._intake_bytes:
             self._release_body()
-        received = HttpRequest(
+        received = HttpRequest(  # `sent` is None until the body is decompressed
             parser.get_method(), self._target, self._headers, body, None, self._address, self._is_secure
         )
         if room is not None:
+            # The request takes over the room, or its refusal. It gets the clock itself, to release the room later.
             server.intake.hand_on(room, received, server.clock.boottime)
             self._discarded_bytes = 0
             self._update_reading()
         if server.limits.by_rate and not server.limits.take(self._client or "", server.clock.boottime()):
-            received.leave_intake()
+            received.leave_intake()  # releases its room
             text = "Rate of requests exceeds the allowed throughput."
             exchange.respond(refusal(400, text, "ThrottlingException"))
             return
@@ -384,7 +390,9 @@ class HttpConnection(asyncio.BufferedProtocol):
     def _reserve_room(self) -> None:
         """Count an incomplete body in the intake, and ask for room if it is large.
 
-        Reject the request if its announced size is too large or the intake is full.
+        Reject the request if its announced size is too large, if the intake does not even let it wait (`ask` returns
+        None), or if all incomplete bodies together exceed the intake's limit. A body whose room was refused is exempt
+        from that limit, because no more of it is kept.
         """
         intake = self.server.intake
         size = announced(self._headers) or (UNKNOWN_BODY_BYTES if self._body_size > SMALL_BODY_BYTES else 0)

@@ -59,7 +59,7 @@ class _OpenReader:
     """The position of the last backfill entry proposed."""
     backfill: Backfill | None = None
     filled: bool = False
-    """Whether the loop has noticed the end of the backfill."""
+    """Whether the loop has noticed `feed.filled`, so that it reports the end of the backfill only once."""
     parent: ParentWait | None = None
     """Set until the reader has finished the parent partition."""
 
@@ -69,6 +69,7 @@ class _LedPartition:
     """A partition in one term of this node's leadership. `readers` has one entry per reader in the applied `state`."""
 
     epoch: int
+    """The Raft term."""
     state: ChangeReaders = field(default_factory=lambda: NO_READERS)
     readers: dict[bytes, _OpenReader] = field(default_factory=dict)
     checkpoint_entry: int = 0
@@ -117,7 +118,7 @@ class ReaderLoop:
         return [each.feed for led in partitions if led is not None for each in led.readers.values()]
 
     def sent(self, hosted: HostedReplica) -> dict[bytes, bytes]:
-        """Return the last key that each backfill of this term has sent, by the reader's name."""
+        """Return the last key that each backfill of this term has sent, by reader name, for reports to auto-admin."""
         readers = self._led[hosted].readers if hosted in self._led else {}
         return {name: each.backfill.through for name, each in readers.items() if each.backfill is not None}
 
@@ -239,7 +240,7 @@ class ReaderLoop:
             return None
         if led is None:
             led = self._led[hosted] = _LedPartition(hosted.replica.epoch)
-        if led.state is not state:
+        if led.state is not state:  # a change replaces the state object
             self._sync_readers(hosted, led, state)
         return led
 
@@ -258,7 +259,10 @@ class ReaderLoop:
             each.feed.close()
 
     def _read(self, hosted: HostedReplica, led: _LedPartition) -> bool:
-        """Read the next slice, once for all feeds at the same position. Returns whether rows are left."""
+        """Read the next slice, once for all feeds at the same position. Returns whether rows are left.
+
+        `feed.wants()` is the position after which a feed needs changes, or None while it has no room for more.
+        """
         applied, more = hosted.partition.applied.position, False
         by_position: dict[int, list[_OpenReader]] = {}
         for each in led.readers.values():
@@ -274,13 +278,18 @@ class ReaderLoop:
         return more
 
     def _fill(self, hosted: HostedReplica, reader: _OpenReader) -> None:
-        """Advance the reader's backfill by one step, once the previous one is applied, or report that it has ended."""
-        fill = reader.feed.reader.fill
+        """Advance the reader's backfill by one step, once the previous one is applied, or report that it has ended.
+
+        A backfill sends the items that predate the reader. It ends in three stages: the log records its last step
+        (`fill.done`), the destination confirms that step (`feed.filled`), and this loop notices (`reader.filled`).
+        """
+        fill = reader.feed.reader.fill  # `feed.reader` is the reader's record in the replicated state
         if fill is None or reader.filled or hosted.partition.readers.span.end:  # a sealed partition has an end
             return
         if reader.feed.filled:
             reader.filled = True
-            if hosted.wanted_schema is None or hosted.wanted_schema.status != "CREATING":  # else no backfill is awaited
+            # Nobody waits for the backfill of a table that the catalog still lists as CREATING.
+            if hosted.wanted_schema is None or hosted.wanted_schema.status != "CREATING":
                 self._report()
         elif not fill.done and reader.fill_entry <= hosted.partition.applied.position:
             now = self._clock.boottime()
@@ -289,7 +298,7 @@ class ReaderLoop:
                 self.wake_later(hosted)
             elif (entry := backfill.step(fill)) is not None:
                 self._last_fill_step_at, reader.fill_entry = now, hosted.propose(entry)
-            elif backfill.is_verifying:
+            elif backfill.is_verifying:  # it checks the store for damage in steps, and no event triggers the next
                 self._last_fill_step_at = now
                 self.wake(hosted)
 
@@ -305,7 +314,7 @@ class ReaderLoop:
         return is_due and bool(_position_to_checkpoint(reader))
 
     def _checkpoint(self, hosted: HostedReplica, led: _LedPartition) -> None:
-        """Record the confirmed positions in the partition's log."""
+        """Propose a checkpoint, a READ entry, that records the confirmed positions in the partition's log."""
         if led.checkpoint_entry > hosted.partition.applied.position:  # the previous one is still in flight
             return
         positions = {}

@@ -1,6 +1,8 @@
 """Limits how fast long reads advance on a busy node, so that a scan leaves most of a core to other requests.
 
-A long read, such as a Scan, reads its rows in slices. The backlog asks `ReadPace.allows` before each slice.
+A long read, such as a Scan, reads its rows in slices. Each stream of requests from a router has a `Backlog`, which
+queues the requests that cannot finish at once. It asks its `ReadPace` before each slice, and after a refusal asks again
+on its next round. The rate is per read, so several scans together take a larger share of the core.
 """
 
 from __future__ import annotations
@@ -8,9 +10,9 @@ from __future__ import annotations
 from typing import Final
 
 SLICE_SECONDS: Final = 0.0008
-"""Minimum interval between the slices of one read on a busy node. With 64 rows of 1 KB, that is 80 MB/s."""
+"""Average interval between the slices of one read on a busy node. With 64 rows of 1 KB, that is 80 MB/s."""
 REST_SECONDS_MIN: Final = 0.001
-"""A shorter wait is skipped, because the event loop's timers cannot resolve it."""
+"""A shorter wait is put off until more has added up, because the event loop's timers cannot resolve it."""
 
 
 class ReadPace:
@@ -22,7 +24,8 @@ class ReadPace:
     def allows(self, now: float, reads: int, *, is_busy: bool) -> bool:
         """Return whether a slice may be read now, and if so count it.
 
-        `reads` is the number of the stream's long reads. Each gets the same rate, so more of them shorten the interval.
+        `reads` is the number of the stream's queued long reads, at least 1. Each gets the same rate, so more of them
+        shorten the interval. `is_busy` says that the node receives many requests (`ServingLoad.has_many_requests`).
         """
         if not is_busy:
             self._next_slice_at = now

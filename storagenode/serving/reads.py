@@ -121,9 +121,9 @@ class ReadHandler:
         def query_slice() -> bool:
             if _refuse_if_unable(hosted, request, responder):
                 return True
-            # Only an export's reads have a `scan` id.
-            if query.scan and (instead := self._scans.verification_reply(hosted, query)) is not None:
-                responder.query(instead, b"")
+            # Only an export's reads have a `scan` id. They get no page until the store has been checked for damage.
+            if query.scan and (verification := self._scans.verification_reply(hosted, query)) is not None:
+                responder.query(verification, b"")
                 return True
             if not hosted.partition.query_slice(query, page):
                 return False
@@ -134,7 +134,9 @@ class ReadHandler:
             return True
 
         if not query_slice():
-            is_scan = query.start[: HASH_SIZE // 2] != query.end[: HASH_SIZE // 2]  # a Query may end at the next hash
+            # A Scan spans many hashes. A Query may end at the next hash, so only the first halves are compared.
+            # The guess only chooses a queue, as does `unmetered`, which marks the service's own reads.
+            is_scan = query.start[: HASH_SIZE // 2] != query.end[: HASH_SIZE // 2]
             size = sum(map(len, page.items)) + len(page.last_body)
             if not self._load.has_room_for(size):  # it starts over when its turn comes
                 page, size = PartitionPage(), 0
@@ -151,10 +153,14 @@ class ReadHandler:
             return _refuse_if_unable(hosted, request, responder) or run.step()
 
         run.waiting = self._continue_in_backlog(hosted, request, responder, step, 0, "search")
-        run.waiting.may_run = run.may_run
+        run.waiting.may_run = run.may_run  # the backlog skips the search while it waits for a thread
 
     def _read_stream(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
-        """Read records of a DynamoDB stream. A long poll that finds nothing is held until the log grows."""
+        """Read records of a DynamoDB stream. A long poll that finds nothing is held until the log grows.
+
+        A long poll has a `limit` of 0: it asks only where the shard stands, and the consumer then reads the records
+        with another request. `StreamWaits` answers a held poll itself, from `responder.request`.
+        """
         wanted = request.read_stream
         reply: storage_pb2.StreamReply | None = None
 
@@ -190,12 +196,12 @@ class ReadHandler:
         responder: Responder,
         work: Callable[[], bool],
         size: int,
-        kind: Hashable,
+        queue: Hashable,
     ) -> QueuedRequest:
         """Queue a long read: the backlog calls `work` until it returns True, which means that it has answered.
 
-        The read holds `size` bytes meanwhile. Reads of one table and `kind` share a queue. The read is refused if the
-        replica is dropped or damaged, or if a snapshot replaces its state between two steps.
+        The read holds `size` bytes meanwhile. Reads of one table with the same `queue` wait in line. The read is
+        refused if the replica is dropped or damaged, or if a snapshot replaces its state between two steps.
         """
         state = hosted.partition
 
@@ -214,13 +220,18 @@ class ReadHandler:
         waiting = QueuedRequest(
             request.id, step, expire, deadline, size, may_be_cancelled=True, is_background=request.query.unmetered
         )
+        # `id` numbers the request on its stream. `request_id` is the client's, which rises with time, so a scan that
+        # arrives from its previous partition keeps its place in the queue.
         waiting.rank = request.request_id
-        responder.connection.backlog.add((request.table, kind), waiting, is_long=True)
+        responder.connection.backlog.add((request.table, queue), waiting, is_long=True)
         return waiting
 
 
 def _refuse_if_unable(hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
-    """Refuse a query or search if the replica lacks the lease that it needs, or has split. Returns whether it did."""
+    """Refuse a query or search if the replica lacks the lease that it needs, or has split. Returns whether it did.
+
+    A `from_leader` read needs the lease like a consistent one, but is charged as eventually consistent.
+    """
     if (request.query.consistent or request.query.from_leader) and not hosted.may_read():
         responder.refuse(hosted.not_serving())
     elif hosted.partition.split is not None:

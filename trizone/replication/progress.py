@@ -4,9 +4,12 @@ Positions are Raft's log indexes. The peer is in one of three states, each enter
 - probing: the point where the logs diverge is unknown, so only one Append is in flight at a time;
 - replicating: it accepted an Append, and `next` is ahead of `match` by the entries in flight;
 - installing: it rejected the lowest Append, the one that starts where the leader's log starts. So it needs a snapshot,
-  and receives nothing until the next probe.
+  and receives nothing until the next probe, which `Leadership.probe_installing` starts.
+
+An accepted Append leads from any state to replicating.
 
 Invariant: match < next. Up to `match` the peer's log is durable and equal to the leader's, unless its disk is damaged.
+Only in that case does `match` fall; see `record_rejection`.
 """
 
 from __future__ import annotations
@@ -29,9 +32,12 @@ class Progress:
     fetching_from: int | None = None
     """While set, entries from this position on are being read from the node's log for this peer."""
     lowest: bool = False
-    """Whether the probe starts at the leader's oldest entry, so that there is nothing earlier to try."""
+    """Whether the probe starts at the leader's oldest entry, so that there is nothing earlier to try.
+
+    `Leadership.append_for` sets it when `next` is an entry that has been trimmed.
+    """
     needs_append: bool = False
-    """Whether to send an Append soon, even without entries, to deliver its other fields."""
+    """Whether to send an Append soon, even without entries, so that a log replica learns what full members hold."""
 
     def is_paused(self) -> bool:
         """Return whether sending must wait for a probe's reply, a log read or a snapshot installation."""
@@ -59,10 +65,11 @@ class Progress:
     def record_rejection(self, agreed: int) -> None:
         """Step back after a rejected Append, which shows that the logs agree at most up to `agreed`.
 
-        A delayed rejection may understate `agreed`, but never overstates it.
+        `agreed` is an upper bound, so the next probe may be rejected too. Delay can only make the bound too low: the
+        peer may have accepted more entries since it sent the rejection.
 
-        A peer that rejects the lowest Append needs a snapshot. If a delayed rejection wrongly suggests this, the peer's
-        reply to the lowest Append corrects it.
+        A peer that rejects the lowest Append needs a snapshot. If a delayed rejection wrongly suggests this, the peer
+        then accepts the lowest Append, and `record_acceptance` returns it to replicating.
 
         A peer that rejects a probe may have lost what it acknowledged: damage in a log's last frame looks like
         an unfinished write. Lowering `match` is safe, because the commit position never falls.

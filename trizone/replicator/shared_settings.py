@@ -6,6 +6,9 @@ as `remote`, and stores the result.
 All regions share time to live, global indexes and billing, and the last writer wins. The settings of a single replica
 change only on request (see `router.replica_calls`). Requests and answers travel inside the definitions: a region puts a
 request into its `replica_requests`, and the other records the request's stamp in its `answered_stamps`.
+
+So there are two kinds of settings. `with_newer_settings` merges the *shared* ones. `settings_of` and `with_settings`
+read and write those of a *single replica*, such as its tags and deletion protection (`ReplicaSettings`).
 """
 
 from __future__ import annotations
@@ -21,6 +24,9 @@ def with_request_served(local: Table, remote: Table, now: float) -> Table:
 
     The requested settings are applied only if the requester still waits for them, and if the local settings are still
     those that it read. So a request takes effect at most once, and never undoes a later change made here.
+
+    A request without `wanted` only reads the settings. No answer says that a change was declined: the requester sees
+    that from the settings that come back.
     """
     request = remote.replica_requests.get(local.region)
     if request is None or request.stamp <= local.answered_stamps.get(remote.region, 0):
@@ -45,7 +51,10 @@ def with_answer(local: Table, remote: Table) -> Table:
 
 
 def with_newer_settings(local: Table, remote: Table) -> Table:
-    """Return `local` with the shared settings of `remote`, if those were changed later."""
+    """Return `local` with the shared settings of `remote`, if those were changed later.
+
+    If both were changed at the same `settings_changed`, each region keeps its own.
+    """
     if remote.settings_changed <= local.settings_changed:
         return local
     return msgspec.structs.replace(
@@ -70,21 +79,32 @@ def with_newer_settings(local: Table, remote: Table) -> Table:
 
 
 def _merged_sse_key(local: Table, remote: Table) -> str:
-    """Choose the encryption key. A region with a key of its own neither takes another's nor passes its own on.
+    """Return this region's `sse_key`, the ARN of its KMS key, after the merge.
 
-    A key service has no keys of other regions, so such a key does not replace a key of this region that is in use.
+    `replica_keys` is a shared setting that assigns keys to single regions. `encryption` is set if the table is
+    encrypted here. The first of these rules that applies decides:
+
+    1. A key that was newly assigned to this region is taken.
+    2. A key of this region that is in use is not replaced by another region's key, which the key service here lacks.
+    3. A region with an assigned key neither takes another's nor passes its own on.
+    4. Otherwise the other region's key is taken.
     """
-    own = remote.replica_keys.get(local.region)
-    if own is not None and own != local.replica_keys.get(local.region):
-        return own
+    assigned = remote.replica_keys.get(local.region)
+    if assigned is not None and assigned != local.replica_keys.get(local.region):
+        return assigned
     own_region_arn = f":kms:{local.region}:"
     if local.encryption and own_region_arn in local.sse_key and remote.sse_key and own_region_arn not in remote.sse_key:
         return local.sse_key
-    return local.sse_key if own is not None or remote.region in remote.replica_keys else remote.sse_key
+    return local.sse_key if assigned is not None or remote.region in remote.replica_keys else remote.sse_key
 
 
 def _table_throughput(local: Table, remote: Table) -> Throughput:
-    """Merge the table's throughput. A region with a read override neither takes read units nor passes its own on."""
+    """Return the table's throughput in this region after the merge.
+
+    `read_overrides` is a shared setting that gives single regions their own read units. A new or changed override for
+    this region is applied. Otherwise a region with an override neither takes read units nor passes its own on, unless
+    the billing modes differ.
+    """
     units = _merged_throughput(local, remote, "", local.throughput, remote.throughput)
     override = remote.read_overrides.get(local.region)
     if override and override != local.read_overrides.get(local.region):
@@ -100,6 +120,7 @@ def _merged_throughput(local: Table, remote: Table, index: str, own: Throughput,
     `index` is the name of an index, or "" for the table. If the billing modes differ, nothing is kept.
     """
     dimensions = [target.dimension for target in (*local.scaling, *remote.scaling) if target.dimension.index == index]
+    # A dimension with the region "" belongs to no single region, as all those for writes do.
     scaled = {each.direction for each in dimensions if each.region in ("", local.region, remote.region)}
     if not scaled or local.billing != remote.billing:
         return other
@@ -108,7 +129,12 @@ def _merged_throughput(local: Table, remote: Table, index: str, own: Throughput,
 
 
 def _merged_indexes(local: Table, remote: Table) -> tuple[Index, ...]:
-    """Return the other region's indexes. Those that exist here alike keep their tables and backfill state."""
+    """Return the other region's global and vector indexes, with this region's state of each.
+
+    Such a *derived* index is stored in a table of its own, whose id is valid in only one region. An index that exists
+    here with the same layout and attribute types keeps that table and its backfill state. Any other starts as
+    CREATING, with the table id 0, which means that it has no table yet.
+    """
     known = {index.name: index for index in local.derived_indexes}
     indexes = []
     for index in remote.derived_indexes:

@@ -5,6 +5,9 @@ sorted rows with an index of their blocks. Some runs form a snapshot, and the ot
 changes is to reduce them to one row, which then overrides the item's row in the snapshot.
 
 It folds the changes of one range of keys at a time, so memory holds only that range and the runs' indexes.
+
+Times are milliseconds since the epoch. A parameter `keys` is a range of row keys, but the `keys` of a manifest or of
+`Contents` are the table's encryption keys.
 """
 
 from __future__ import annotations
@@ -60,15 +63,16 @@ _Record = TypeVar("_Record", PastItem, NetChange)
 async def items_of(folder: TableFolder, source: ArchivedPeriod, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:
     """Yield pages of the items in `keys` as of the end of the period of `source`. Raises as `items_at` does.
 
-    After a damaged object, it resumes behind the last page with a new manifest, which names merged runs, and with an
-    earlier snapshot if that helps. It gives up when the same object fails twice.
+    This is `items_at` with the choice of runs and with recovery from damage. After a damaged or missing object, it
+    reads the manifest again, because the run may have been merged into another meanwhile, and takes an earlier snapshot
+    if that helps. It resumes behind the last page, and gives up when the same object fails twice.
     """
     damaged: set[str] = set()
     while True:
         contents = await folder.contents(source, damaged)
         try:
             async for page in items_at(folder, contents, keys):
-                keys = KeyRange(next_key(page[-1].key), keys.high)
+                keys = KeyRange(next_key(page[-1].key), keys.high)  # where the next attempt would resume
                 yield page
         except ArchiveDamagedError as error:
             if error.name in damaged:
@@ -79,7 +83,11 @@ async def items_of(folder: TableFolder, source: ArchivedPeriod, keys: KeyRange) 
 
 
 async def items_at(folder: TableFolder, contents: Contents, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:
-    """Yield pages of the items in `keys` as of `contents.time`. Raises ObjectStoreError and CorruptItem."""
+    """Yield pages of the items in `keys` as of `contents.time`, from exactly the runs that `contents` names.
+
+    `contents.period` spans the changes to fold: those between the snapshot and that time, and those made while the
+    snapshot was read. Raises ObjectStoreError and CorruptItem.
+    """
     runs, fold = contents.snapshot, partial(state_at, contents.time)
     cipher = await folder.cipher(contents.keys)
     async for part, changes in _folded_changes(folder, cipher, contents.changes, contents.period, keys, fold):
@@ -113,7 +121,7 @@ async def changes_in(folder: TableFolder, period: Period, keys: KeyRange) -> Asy
     manifest = await folder.manifest()
     if not manifest.covers(period):
         raise NotArchivedError
-    period = Period(period.first + 1, period.last)
+    period = Period(period.first + 1, period.last)  # a change at the first instant belongs to the starting state
     runs, cipher = await folder.change_runs(manifest, period), await folder.cipher(manifest.keys)
     async for _, changes in _folded_changes(folder, cipher, runs, period, keys, _first_before_last_after):
         for page in _pages(_net_changes(changes)):
@@ -129,6 +137,7 @@ def _net_changes(changes: _ChangesByKey) -> Iterator[NetChange]:
     """Yield the folded changes in key order, verified and decoded, skipping items that ended as they began."""
     for key in sorted(changes):
         _, time, before, after = changes[key]
+        # `before` is empty for a new item. `after` never is: a delete leaves a tombstone, a header without a body.
         (old_size, old), (new_size, new) = codec.opened(key, before) if before else (0, b""), codec.opened(key, after)
         if old != new:
             yield NetChange(key, old_size + new_size, time, old, new)
@@ -170,7 +179,10 @@ async def _folded_changes(
     keys: KeyRange,
     fold: Callable[[ChangeRow | None, ChangeRow], ChangeRow],
 ) -> AsyncIterator[tuple[KeyRange, _ChangesByKey]]:
-    """Yield consecutive ranges that make up `keys`, each with one folded row per item that changed in the period."""
+    """Yield consecutive ranges that make up `keys`, each with one folded row per item that changed in the period.
+
+    `fold` needs an item's changes in the order in which they were made, so `runs` must be oldest first.
+    """
     indexed = [(run, await folder.index(run, cipher)) for run in runs]
     for part in _ranges([block for _, index in indexed for block in _overlapping(index, keys)], keys):
         folded: _ChangesByKey = {}

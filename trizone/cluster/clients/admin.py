@@ -21,7 +21,9 @@ from trizone.dynamo.errors import ApiError
 ELECTION_POLL_INTERVAL_S = 0.2
 """Seconds between two rounds of the members while none of them leads."""
 RESUME_WINDOW_S = 30.0
-"""A node's session that begins this soon after the last update needs only the changes. Leaders send one every 10 s."""
+"""A storage node's session, its stream of reports and catalog updates, needs only the changes if it begins this soon
+after the last update. Leaders send one every 10 s. Both ends use this: `admin_session.py` and `node_sessions.py`.
+"""
 WARN_AFTER_S = 10.0
 """A process that finds no leader for this long logs a warning. An election or a restart takes less."""
 
@@ -58,7 +60,8 @@ class AdminClient:
         self._transport = transport
         self._addresses = list(addresses)
         self._leader = ""  # the address of the presumed leader; empty if unknown
-        self._warn_at: float | None = None  # None while `follow` finds a leader; infinite once it has warned
+        # When to warn that `follow` finds no leader. None while it finds one; infinite once it has warned.
+        self._warn_at: float | None = None
 
     async def call(
         self,
@@ -76,7 +79,8 @@ class AdminClient:
         after the first round if no member answers or `await_election` is false.
 
         If a leader lost its leadership after proposing the change, the request is sent again. With `repeat_in_doubt`
-        false, InDoubtError is raised instead.
+        false, InDoubtError is raised instead. That needs the leader's reply: after a timeout or a broken connection,
+        the request goes to the next member either way, although it may have taken effect.
         """
         message, loop = request.SerializeToString(), asyncio.get_running_loop()
         deadline = loop.time() + seconds
@@ -113,7 +117,7 @@ class AdminClient:
                     _log.warning("auto-admin %s sent an unreadable update: %s", address, error)
                     continue
                 if update.not_leader:
-                    check_level(update.required_level)
+                    check_level(update.required_level)  # a leader also refuses a process that is too old this way
                     self._demote(address, update.leader)
                     return
                 was_served, self._leader = True, address

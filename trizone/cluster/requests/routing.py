@@ -1,11 +1,15 @@
 """Chooses the storage node for a request, and decides what follows a failed attempt. Pure: the time is an argument.
 
 The executor asks `Routes` where to send. It calls `after_refusal` when a node replies that it cannot serve a request,
-and `after_break` when a stream breaks, and carries out the decision that they return. An epoch is Raft's term.
+and `after_break` when a stream breaks, and carries out the decision that they return. Nothing here does
+I/O, but these functions update the `Routes` and the request's `RetryCounts`.
+
+An epoch is Raft's term. A request for the leader carries the latest known one, and a replica in any other epoch refuses
+it with `STALE_EPOCH`.
 
 Known leaders are hints. They start as the catalog's preferred leaders, and refusals and replies correct them. A retry
-keeps its operation id. It is immediate if there is a new routing hint, at most `HOPS_MAX` times in a row; otherwise it
-backs off from 20 to 100 ms.
+keeps its operation id. It is immediate if there is a new routing hint or another replica to try, at most `HOPS_MAX`
+times in a row; otherwise it backs off from 20 to 100 ms.
 """
 
 from __future__ import annotations
@@ -35,7 +39,7 @@ KEYLESS_MAX = 30
 """Consecutive refusals by replicas that lack the table's keys before a request fails: about a second."""
 
 UNANSWERED_SLACK = 64
-"""How many more outstanding requests than another a node may have before eventually consistent reads avoid it."""
+"""Eventually consistent reads avoid a leader whose outstanding requests exceed twice another node's plus this many."""
 
 _Reason = common_pb2.Refusal
 
@@ -81,7 +85,10 @@ class RetryCounts(msgspec.Struct, kw_only=True):
     keyless: int = 0
 
     def again(self, node: int, *, has_new_hint: bool) -> Retry:
-        """Count and return a retry at `node`: immediate with a new hint if hops remain, else after a backoff."""
+        """Count and return a retry at `node`: immediate with `has_new_hint` if hops remain, else after a backoff.
+
+        Callers set `has_new_hint` whenever an immediate retry may succeed, also if they merely try the next replica.
+        """
         if has_new_hint and self.hops < HOPS_MAX:
             self.hops += 1
             return Retry(node, 0.0)
@@ -96,7 +103,8 @@ class SentVersions:
     """The routing state with which a refused request was sent.
 
     `any_replica`: it does not need the leader. `may_have_written`: it may have taken effect, such as in an earlier
-    attempt, so an error must not promise that nothing was written.
+    attempt, so an error must not promise that nothing was written. `tries`: the request's own counters, which
+    `after_refusal` updates in place.
     """
 
     schema_version: int
@@ -107,7 +115,7 @@ class SentVersions:
 
 
 class LaneLoad(Protocol):
-    """A node's outstanding requests from this process."""
+    """A node's outstanding requests from this process. A lane is the executor's stream to one node."""
 
     @property
     def unanswered(self) -> Sized:
@@ -258,13 +266,13 @@ def after_refusal(
             if refusal.reason == _Reason.NOT_LEADER and refusal.leader_node:
                 routes.learn(partition.id, refusal.leader_node, refusal.epoch)
             return sent.tries.again(routes.next_node(partition, node, now), has_new_hint=True)
-        case _Reason.NOT_LEADER | _Reason.KEY_UNAVAILABLE:
+        case _Reason.NOT_LEADER | _Reason.KEY_UNAVAILABLE:  # another replica may have the keys that this one lacks
             return _not_leader(routes, partition, node, refusal, sent, now)
         case _Reason.STALE_EPOCH:
             if refusal.leader_node == node:
                 return _stale_epoch(routes, partition, node, refusal, sent, now)
             return _not_leader(routes, partition, node, refusal, sent, now)
-        case _Reason.NOT_READY:
+        case _Reason.NOT_READY:  # from a leader that cannot serve yet, or a node that is still opening the replica
             routes.learn(partition.id, node, refusal.epoch)
             return sent.tries.again(node, has_new_hint=False)
         case _Reason.OVERLOADED:
@@ -289,7 +297,7 @@ def after_refusal(
 def after_break(routes: Routes, partition: Partition, node: int, tries: RetryCounts, now: float) -> Next:
     """Return a retry at the next replica, for a request whose node disconnected or fell silent.
 
-    Its outcome is unknown.
+    Its outcome is unknown. The caller has already called `routes.suspect` for the node.
     """
     return tries.again(routes.next_node(partition, node, now), has_new_hint=True)
 
@@ -307,7 +315,10 @@ def _not_leader(
 
 
 def _out_of_range(routes: Routes, node: int, refusal: common_pb2.Refusal, sent: SentVersions) -> Next:
-    """Route again if the refusal describes the split that moved the key; otherwise wait for a newer catalog."""
+    """Route again if the refusal describes the split that moved the key; otherwise wait for a newer catalog.
+
+    The executor has already added that split to its partition map.
+    """
     if not refusal.HasField("split"):
         return AwaitCatalog(0)
     for child in (refusal.split.left, refusal.split.right):

@@ -15,7 +15,8 @@ class RunningTime:
     """A monotonic clock, in seconds, that advances by at most `step_max_s` between two readings.
 
     While its owner waits for a peer, it must call `now` more often than that, or run `keep` as a task. Whatever a gap
-    between two readings has beyond `step_max_s` then counts as a stall.
+    between two readings has beyond `step_max_s` then counts as a stall. Twice the owner's polling interval is a
+    usual value. A suspension of the machine is a stall too, because the boot time advances during it.
     """
 
     def __init__(self, clock: Clock, step_max_s: float) -> None:

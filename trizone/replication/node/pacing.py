@@ -1,6 +1,10 @@
 """Flow control for the elections of one node: how many run at once, and how much longer timeouts are under load.
 
-Nothing here affects safety. Leases are always counted on the clock itself.
+A storage node's `Campaigns` starts its elections through an `ElectionWindow`. Storage nodes and auto-admin's members
+report delays to a `Lateness`, and lengthen their timeouts by its estimates. Times are in seconds, and `NEVER` is minus
+infinity: a time before all others.
+
+Nothing here affects safety. Leases always expire in real time, without any extension.
 """
 
 from __future__ import annotations
@@ -12,7 +16,10 @@ from trizone.replication.lease import NEVER
 from trizone.replication.timing import Timing
 
 ELECTIONS_AT_ONCE = 128
-"""Enough to share frames and flushes, and few enough to finish well within an election timeout on a busy core."""
+"""Enough to share network messages and log flushes, and few enough to finish well within an election timeout on a busy
+core. It is a target, not a cap: it is divided among only the groups that have partitions waiting, and each of them gets
+at least `GROUP_SHARE_MIN`.
+"""
 GROUP_SHARE_MIN = 8
 """The concurrent elections that each group of nodes may run, however many groups wait."""
 EXTENSION_TIMEOUTS_MAX = 4
@@ -22,8 +29,9 @@ EXTENSION_TIMEOUTS_MAX = 4
 class ElectionWindow:
     """Admits waiting partitions to elections as fast as earlier elections finish.
 
-    A group is the set of nodes that hold a partition. Each group has its own share of the window, so that partitions
-    without a reachable majority do not hold up the others.
+    A group is not a Raft group, but the set of nodes that hold a partition's voters, which many partitions may share.
+    Each group has its own share of the window, so that partitions without a reachable majority do not hold up the
+    others.
     """
 
     def __init__(self) -> None:
@@ -93,14 +101,18 @@ class Lateness:
             self._requested_at.popitem(last=False)
 
     def vote_received(self, partition: int, epoch: int, now: float) -> None:
-        """Measure the delay of a vote reply. Only an election's first counts, so one slow peer extends nothing."""
-        delay = now - self._requested_at.pop((partition, epoch), NEVER)
+        """Measure the delay of a vote reply. Only an election's first counts, so one slow peer extends nothing.
+
+        A delay of up to a quarter of `election_min` counts as normal and clears the estimate. A longer one becomes the
+        estimate, for the length of two election timeouts that are extended by it.
+        """
+        delay = now - self._requested_at.pop((partition, epoch), NEVER)  # infinite for a later or untimed reply
         if delay <= self._extension_max:
             self._vote_delay = delay if delay > self._timing.election_min / 4 else 0.0
             self._vote_delay_until = now + 2 * (delay + self._timing.election_max)
 
     def timer_fired(self, late_by: float, now: float) -> None:
-        """Record a stall if a periodic timer ran more than one beat interval late.
+        """Record a stall if a periodic timer ran more than one beat (heartbeat) interval late.
 
         A node that stalled has neither sent beats nor read its peers' messages.
         """

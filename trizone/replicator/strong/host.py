@@ -4,6 +4,10 @@ A journal is the log through which three regions order a strong table's writes. 
 all its journals (`ownership.py`). The owner runs an `OwnedJournal` for each, and dispatches to them the messages of
 other regions and the requests of this region's routers. The others stand by, and end such streams at once.
 
+Each region stores its own *copy* of a journal, as rows of the internal table `JOURNALS`. A *witness* is a region that
+keeps a copy and votes, but has no table; its catalog has a `Table` with the id 0 in place of one. A router's request is
+a write or a *barrier*, the wait that precedes a consistent read.
+
 Without a journal in the catalog it does nothing.
 """
 
@@ -107,7 +111,7 @@ class JournalHost:
         _log.info("this replicator owns the region's journals")
         term = self._term = _OwnerTerm(self._context, self._transport, self._peers)
         try:
-            while await self._ownership.renew() and term.journals:
+            while await self._ownership.renew() and term.journals:  # `renew` sleeps for one interval
                 pass
         finally:
             self._term = None
@@ -122,7 +126,7 @@ class _OwnerTerm:
         self._context, self._transport, self._peers = context, transport, peers
         self._tasks = Tasks()
         self._running: dict[int, asyncio.Task[None]] = {}
-        self._catalog_at = (0, 0)  # the catalog version that `journals` matches
+        self._catalog_at = (0, 0)  # the catalog's (epoch, version) that `journals` matches
         self._links: dict[str, OwnerStream] = {}  # outgoing streams by region, shared by all journals
         self._streams: dict[BatchedStream, int] = {}  # incoming streams, each with the id of its last request
         self._awaiting_catalog: list[StrongCall] = []  # calls for journals that are not known here
@@ -183,7 +187,11 @@ class _OwnerTerm:
                 self._awaiting_catalog.append(call)
 
     def _start(self, call: StrongCall) -> None:
-        """Hand a call to its journal, unless that is gone or only a witness's, or the call is a write without room."""
+        """Hand a call to its journal, unless that is gone or only a witness's, or the call is a write without room.
+
+        `give_up` answers with an error that SDKs retry. While the table of journals is full, only the journals that are
+        *held back* refuse writes: those that cannot be trimmed, because a region does not apply them.
+        """
         if (journal := self.journals.get(call.request.journal)) is None or not journal.table.id:
             call.give_up(DISSOLVED)
         elif self._is_full and journal.is_held_back and call.request.HasField("write"):
@@ -198,7 +206,7 @@ class _OwnerTerm:
     async def _refresh_and_start(self) -> None:
         """Refresh the catalog, then start the calls for unknown journals: the router's catalog may have been newer."""
         calls, self._awaiting_catalog = self._awaiting_catalog, []
-        await self._context.catalog.refresh()
+        await self._context.catalog.refresh()  # does not raise if nobody answers, so the calls are not lost
         self._follow_catalog()
         for call in calls:
             self._start(call)
@@ -228,7 +236,10 @@ class _OwnerTerm:
             journal.tick()
 
     async def _check_size(self) -> None:
-        """Update `_is_full`, but only while a journal grows because a region does not apply it."""
+        """Update `_is_full`, but only while a journal grows because a region does not apply it.
+
+        The size is that of the partition of `JOURNALS` in which the rows begin, not that of a single journal.
+        """
         if any(journal.is_held_back for journal in self.journals.values()):
             with suppress(ApiError):
                 self._is_full = await self._context.rows.partition_size() > self._context.settings.journal_bytes_max
