@@ -395,7 +395,7 @@ class Executor:
             if table is None or (schema_version and table.schema_version >= schema_version):
                 self._finish(request, StalePlanError())
             else:
-                self._carry_out(request, request.again(0, has_new_hint=False))
+                self._carry_out(request, request.again(0, is_immediate=False))
 
     # --- the timer ---
 

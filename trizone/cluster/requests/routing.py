@@ -84,12 +84,12 @@ class RetryCounts(msgspec.Struct, kw_only=True):
     pauses: int = 0
     keyless: int = 0
 
-    def again(self, node: int, *, has_new_hint: bool) -> Retry:
-        """Count and return a retry at `node`: immediate with `has_new_hint` if hops remain, else after a backoff.
+    def again(self, node: int, *, is_immediate: bool) -> Retry:
+        """Count and return a retry at `node`: immediate with `is_immediate` if hops remain, else after a backoff.
 
-        Callers set `has_new_hint` whenever an immediate retry may succeed, also if they merely try the next replica.
+        Callers set `is_immediate` whenever an immediate retry may succeed, also if they merely try the next replica.
         """
-        if has_new_hint and self.hops < HOPS_MAX:
+        if is_immediate and self.hops < HOPS_MAX:
             self.hops += 1
             return Retry(node, 0.0)
         self.hops = 0
@@ -265,7 +265,7 @@ def after_refusal(
         case _Reason.NOT_READY | _Reason.OVERLOADED | _Reason.NOT_LEADER if sent.any_replica:
             if refusal.reason == _Reason.NOT_LEADER and refusal.leader_node:
                 routes.learn(partition.id, refusal.leader_node, refusal.epoch)
-            return sent.tries.again(routes.next_node(partition, node, now), has_new_hint=True)
+            return sent.tries.again(routes.next_node(partition, node, now), is_immediate=True)
         case _Reason.NOT_LEADER | _Reason.KEY_UNAVAILABLE:  # another replica may have the keys that this one lacks
             return _not_leader(routes, partition, node, refusal, sent, now)
         case _Reason.STALE_EPOCH:
@@ -274,9 +274,9 @@ def after_refusal(
             return _not_leader(routes, partition, node, refusal, sent, now)
         case _Reason.NOT_READY:  # from a leader that cannot serve yet, or a node that is still opening the replica
             routes.learn(partition.id, node, refusal.epoch)
-            return sent.tries.again(node, has_new_hint=False)
+            return sent.tries.again(node, is_immediate=False)
         case _Reason.OVERLOADED:
-            return sent.tries.again(node, has_new_hint=False)
+            return sent.tries.again(node, is_immediate=False)
         case _Reason.NO_SUCH_PARTITION:
             routes.note_missing_replica(partition.id, node, now)
             return AwaitCatalog(0)
@@ -285,13 +285,13 @@ def after_refusal(
         case _Reason.SCHEMA_CHANGED:
             if refusal.schema_version > sent.schema_version:
                 return AwaitCatalog(refusal.schema_version)
-            return sent.tries.again(node, has_new_hint=False)  # the node's catalog is older than ours
+            return sent.tries.again(node, is_immediate=False)  # the node's catalog is older than ours
         case _Reason.DISK_FULL:
             return Fail(DiskFullError(refusal.detail))
         case _Reason.WRONG_CLUSTER:
             routes.suspect(node, now)  # another cluster's node has taken over the address
-            return sent.tries.again(routes.next_node(partition, node, now), has_new_hint=False)
-    return sent.tries.again(0, has_new_hint=False)
+            return sent.tries.again(routes.next_node(partition, node, now), is_immediate=False)
+    return sent.tries.again(0, is_immediate=False)
 
 
 def after_break(routes: Routes, partition: Partition, node: int, tries: RetryCounts, now: float) -> Next:
@@ -299,7 +299,7 @@ def after_break(routes: Routes, partition: Partition, node: int, tries: RetryCou
 
     Its outcome is unknown. The caller has already called `routes.suspect` for the node.
     """
-    return tries.again(routes.next_node(partition, node, now), has_new_hint=True)
+    return tries.again(routes.next_node(partition, node, now), is_immediate=True)
 
 
 def _not_leader(
@@ -309,9 +309,9 @@ def _not_leader(
     routes.forget_leader(partition.id, node)
     hint = refusal.leader_node
     if hint and hint != node and routes.learn(partition.id, hint, refusal.epoch) and not routes.suspected(hint, now):
-        return sent.tries.again(hint, has_new_hint=True)
+        return sent.tries.again(hint, is_immediate=True)
     routes.learn_epoch(partition.id, refusal.epoch)
-    return sent.tries.again(routes.next_node(partition, node, now), has_new_hint=True)
+    return sent.tries.again(routes.next_node(partition, node, now), is_immediate=True)
 
 
 def _out_of_range(routes: Routes, node: int, refusal: common_pb2.Refusal, sent: SentVersions) -> Next:
@@ -323,7 +323,7 @@ def _out_of_range(routes: Routes, node: int, refusal: common_pb2.Refusal, sent: 
         return AwaitCatalog(0)
     for child in (refusal.split.left, refusal.split.right):
         routes.learn(child, refusal.leader_node or node)  # the parent's leader is their first
-    return sent.tries.again(0, has_new_hint=True)
+    return sent.tries.again(0, is_immediate=True)
 
 
 def _stale_epoch(
@@ -331,8 +331,8 @@ def _stale_epoch(
 ) -> Next:
     """Handle a node that says it leads, but refuses the request's epoch. Retry there unless a later epoch is known."""
     if routes.learn(partition.id, node, refusal.epoch):
-        return sent.tries.again(node, has_new_hint=refusal.epoch > sent.epoch)
+        return sent.tries.again(node, is_immediate=refusal.epoch > sent.epoch)
     # Either this node lags, or the epoch came from a candidate that never won. Learn the epoch again.
     routes.forget_leader(partition.id, node)
     routes.forget_epoch(partition.id)
-    return sent.tries.again(routes.next_node(partition, node, now), has_new_hint=True)
+    return sent.tries.again(routes.next_node(partition, node, now), is_immediate=True)

@@ -64,10 +64,10 @@ def test_a_suspected_node_is_passed_over_for_a_while_and_until_it_answers() -> N
 
 def test_pauses_grow_from_20_to_100_ms_and_each_is_followed_by_a_few_tries_at_once() -> None:
     tries = RetryCounts()
-    pauses = [tries.again(1, has_new_hint=True).pause for _ in range(6 * (HOPS_MAX + 1))]
+    pauses = [tries.again(1, is_immediate=True).pause for _ in range(6 * (HOPS_MAX + 1))]
     assert [pause for pause in pauses if pause] == [0.02, 0.04, 0.08, 0.1, 0.1, 0.1]
     assert pauses[: HOPS_MAX + 1] == [0.0] * HOPS_MAX + [0.02]
-    assert RetryCounts().again(1, has_new_hint=False) == Retry(1, 0.02)
+    assert RetryCounts().again(1, is_immediate=False) == Retry(1, 0.02)
 
 
 @pytest.mark.parametrize(
