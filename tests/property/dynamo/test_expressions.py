@@ -21,13 +21,13 @@ from tests.support.samples.expression_strategies import (
 )
 from tests.support.samples.value_strategies import numbers, values
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.expressions import raw
 from trizone.dynamo.expressions.compile import Compiled, compile_expressions
 from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.operands import value_at
 from trizone.dynamo.expressions.parser import MalformedError, parse_condition, parse_projection, parse_update
 from trizone.dynamo.expressions.paths import check_apart
 from trizone.dynamo.expressions.projection import project
-from trizone.dynamo.expressions.raw import RawCondition, RawLogical, RawNot, RawUpdate
 from trizone.dynamo.expressions.tree import Path, decode_condition, decode_update
 from trizone.dynamo.expressions.update import apply_update, updated_new, updated_old
 from trizone.dynamo.values import AttributeValue, Item, canonical_item
@@ -84,13 +84,13 @@ def test_any_text_compiles_or_is_refused(text: str, kind: str) -> None:
 
 @unhurried
 @given(raw_conditions)
-def test_printed_conditions_read_the_same(tree: RawCondition) -> None:
+def test_printed_conditions_read_the_same(tree: raw.Condition) -> None:
     assert parse_condition(condition_text(tree)) == tree
 
 
 @unhurried
 @given(raw_updates())
-def test_printed_updates_read_the_same(update: RawUpdate) -> None:
+def test_printed_updates_read_the_same(update: raw.Update) -> None:
     assert parse_update(update_text(update)) == update
 
 
@@ -107,7 +107,7 @@ def compiled(kind: str, text: str, request_values: dict[str, AttributeValue]) ->
 
 @unhurried
 @given(raw_conditions, _items, _request_values)
-def test_conditions_hold_or_not(tree: RawCondition, item: Item, request_values: dict[str, AttributeValue]) -> None:
+def test_conditions_hold_or_not(tree: raw.Condition, item: Item, request_values: dict[str, AttributeValue]) -> None:
     expressions = compiled("condition", condition_text(tree), request_values)
     if expressions is None or expressions.condition is None:
         return
@@ -115,7 +115,7 @@ def test_conditions_hold_or_not(tree: RawCondition, item: Item, request_values: 
     before = deepcopy(item)
     answer = holds(expressions.condition, item, expressions.values)
     assert item == before
-    opposite = compiled("condition", condition_text(RawNot(tree)), request_values)
+    opposite = compiled("condition", condition_text(raw.Not(tree)), request_values)
     assert opposite is not None
     assert opposite.condition is not None
     assert holds(opposite.condition, item, opposite.values) is not answer
@@ -124,9 +124,9 @@ def test_conditions_hold_or_not(tree: RawCondition, item: Item, request_values: 
 @unhurried
 @given(raw_conditions, raw_conditions, _items, _request_values)
 def test_and_is_both_and_or_is_either(
-    left: RawCondition, right: RawCondition, item: Item, request_values: dict[str, AttributeValue]
+    left: raw.Condition, right: raw.Condition, item: Item, request_values: dict[str, AttributeValue]
 ) -> None:
-    trees = (left, right, RawLogical("AND", left, right), RawLogical("OR", left, right))
+    trees = (left, right, raw.Logical("AND", left, right), raw.Logical("OR", left, right))
     answers = []
     for tree in trees:
         expressions = compiled("filter", condition_text(tree), request_values)
@@ -140,7 +140,9 @@ def test_and_is_both_and_or_is_either(
 
 @unhurried
 @given(raw_updates(), _items, _request_values)
-def test_updates_apply_or_are_refused(update: RawUpdate, item: Item, request_values: dict[str, AttributeValue]) -> None:
+def test_updates_apply_or_are_refused(
+    update: raw.Update, item: Item, request_values: dict[str, AttributeValue]
+) -> None:
     expressions = compiled("update", update_text(update), request_values)
     if expressions is None or expressions.update is None:
         return

@@ -7,22 +7,7 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from trizone.dynamo.expressions.raw import (
-    RawAction,
-    RawArithmetic,
-    RawBetween,
-    RawCall,
-    RawCompare,
-    RawCondition,
-    RawIn,
-    RawLogical,
-    RawNot,
-    RawOperand,
-    RawPath,
-    RawUpdate,
-    RawValue,
-    Section,
-)
+from trizone.dynamo.expressions import raw
 
 NAMES = ("#n", "#o")
 VALUES = (":any", ":list", ":number", ":set")
@@ -77,22 +62,22 @@ arbitrary_texts: st.SearchStrategy[str] = st.one_of(
 """Texts that are rarely expressions, but often look like them."""
 
 _steps: st.SearchStrategy[str | int] = st.sampled_from(["a", "b", *NAMES]) | st.integers(0, 3)
-paths: st.SearchStrategy[RawPath] = st.builds(
-    lambda head, rest: RawPath((head, *rest)), st.sampled_from(["a", "b", "c", *NAMES]), st.lists(_steps, max_size=3)
+paths: st.SearchStrategy[raw.Path] = st.builds(
+    lambda head, rest: raw.Path((head, *rest)), st.sampled_from(["a", "b", "c", *NAMES]), st.lists(_steps, max_size=3)
 )
-raw_values: st.SearchStrategy[RawValue] = st.builds(RawValue, st.sampled_from(VALUES))
+raw_values: st.SearchStrategy[raw.Value] = st.builds(raw.Value, st.sampled_from(VALUES))
 
 
-def _call(name: str, *arguments: st.SearchStrategy[Any]) -> st.SearchStrategy[RawCall]:
-    return st.builds(lambda *given: RawCall(name, given), *arguments)
+def _call(name: str, *arguments: st.SearchStrategy[Any]) -> st.SearchStrategy[raw.Call]:
+    return st.builds(lambda *given: raw.Call(name, given), *arguments)
 
 
-operands: st.SearchStrategy[RawOperand] = paths | raw_values | _call("size", paths)
+operands: st.SearchStrategy[raw.Operand] = paths | raw_values | _call("size", paths)
 
-_terms: st.SearchStrategy[RawCondition] = st.one_of(
-    st.builds(RawCompare, st.sampled_from(COMPARATORS), operands, operands),
-    st.builds(RawBetween, operands, operands, operands),
-    st.builds(RawIn, operands, st.lists(operands, min_size=1, max_size=4).map(tuple)),
+_terms: st.SearchStrategy[raw.Condition] = st.one_of(
+    st.builds(raw.Compare, st.sampled_from(COMPARATORS), operands, operands),
+    st.builds(raw.Between, operands, operands, operands),
+    st.builds(raw.In, operands, st.lists(operands, min_size=1, max_size=4).map(tuple)),
     _call("attribute_exists", paths),
     _call("attribute_not_exists", paths),
     _call("attribute_type", paths, raw_values),
@@ -101,28 +86,30 @@ _terms: st.SearchStrategy[RawCondition] = st.one_of(
 )
 
 
-def _joined(conditions: st.SearchStrategy[RawCondition]) -> st.SearchStrategy[RawCondition]:
-    return st.builds(RawNot, conditions) | st.builds(RawLogical, st.sampled_from(["AND", "OR"]), conditions, conditions)
+def _joined(conditions: st.SearchStrategy[raw.Condition]) -> st.SearchStrategy[raw.Condition]:
+    return st.builds(raw.Not, conditions) | st.builds(
+        raw.Logical, st.sampled_from(["AND", "OR"]), conditions, conditions
+    )
 
 
-raw_conditions: st.SearchStrategy[RawCondition] = st.recursive(_terms, _joined, max_leaves=8)
+raw_conditions: st.SearchStrategy[raw.Condition] = st.recursive(_terms, _joined, max_leaves=8)
 
-_number = st.just(RawValue(":number"))
-_list = st.just(RawValue(":list"))
-_set = st.just(RawValue(":set"))
-_numeric: st.SearchStrategy[RawOperand] = _number | _call("if_not_exists", paths, _number) | paths
-_lists: st.SearchStrategy[RawOperand] = st.recursive(
+_number = st.just(raw.Value(":number"))
+_list = st.just(raw.Value(":list"))
+_set = st.just(raw.Value(":set"))
+_numeric: st.SearchStrategy[raw.Operand] = _number | _call("if_not_exists", paths, _number) | paths
+_lists: st.SearchStrategy[raw.Operand] = st.recursive(
     _list, lambda inner: _call("if_not_exists", paths, inner), max_leaves=4
 )
-_assignable: st.SearchStrategy[RawOperand] = st.one_of(
+_assignable: st.SearchStrategy[raw.Operand] = st.one_of(
     raw_values,
     paths,
     _call("if_not_exists", paths, raw_values),
     _lists,
     _call("list_append", _lists, _lists),
-    st.builds(RawArithmetic, st.sampled_from(["+", "-"]), _numeric, _numeric),
+    st.builds(raw.Arithmetic, st.sampled_from(["+", "-"]), _numeric, _numeric),
 )
-_OPERANDS: dict[Section, st.SearchStrategy[Any]] = {
+_OPERANDS: dict[raw.Section, st.SearchStrategy[Any]] = {
     "SET": _assignable,
     "REMOVE": st.none(),
     "ADD": _number | _set,
@@ -131,7 +118,7 @@ _OPERANDS: dict[Section, st.SearchStrategy[Any]] = {
 
 
 @st.composite
-def raw_updates(draw: Callable[..., Any]) -> RawUpdate:
+def raw_updates(draw: Callable[..., Any]) -> raw.Update:
     """Updates whose sections are all different; paths seldom overlap, as most begin with different names."""
     sections = draw(st.lists(st.sampled_from(sorted(_OPERANDS)), min_size=1, max_size=3, unique=True))
     actions = []
@@ -139,43 +126,43 @@ def raw_updates(draw: Callable[..., Any]) -> RawUpdate:
         for _ in range(draw(st.integers(1, 2))):
             head = draw(st.sampled_from("abcdef"))
             tail = draw(st.lists(_steps, max_size=2) if draw(st.booleans()) else st.just([]))
-            actions.append(RawAction(section, RawPath((head, *tail)), draw(_OPERANDS[section])))
-    return RawUpdate(tuple(actions), tuple(sections))
+            actions.append(raw.Action(section, raw.Path((head, *tail)), draw(_OPERANDS[section])))
+    return raw.Update(tuple(actions), tuple(sections))
 
 
 # --- printing ---
 
 
-def condition_text(node: RawCondition) -> str:
+def condition_text(node: raw.Condition) -> str:
     """A text that reads as this tree: every condition within another stands in brackets."""
     match node:
-        case RawLogical(operator, left, right):
+        case raw.Logical(operator, left, right):
             return f"{_bracketed(left)} {operator} {_bracketed(right)}"
-        case RawNot(condition):
+        case raw.Not(condition):
             return f"NOT {_bracketed(condition)}"
-        case RawCompare(operator, first, second):
+        case raw.Compare(operator, first, second):
             return f"{operand_text(first)} {operator} {operand_text(second)}"
-        case RawBetween(operand, low, high):
+        case raw.Between(operand, low, high):
             return f"{operand_text(operand)} BETWEEN {operand_text(low)} AND {operand_text(high)}"
-        case RawIn(operand, choices):
+        case raw.In(operand, choices):
             return f"{operand_text(operand)} IN ({', '.join(map(operand_text, choices))})"
-        case RawCall():
+        case raw.Call():
             return operand_text(node)
 
 
-def _bracketed(node: RawCondition) -> str:
+def _bracketed(node: raw.Condition) -> str:
     return f"({condition_text(node)})"
 
 
-def operand_text(operand: RawOperand) -> str:
+def operand_text(operand: raw.Operand) -> str:
     match operand:
-        case RawPath(steps):
+        case raw.Path(steps):
             return path_text(steps)
-        case RawValue(name):
+        case raw.Value(name):
             return name
-        case RawCall(name, arguments):
+        case raw.Call(name, arguments):
             return f"{name}({', '.join(map(operand_text, arguments))})"
-        case RawArithmetic(operator, left, right):
+        case raw.Arithmetic(operator, left, right):
             return f"{operand_text(left)} {operator} {operand_text(right)}"
 
 
@@ -183,7 +170,7 @@ def path_text(steps: tuple[str | int, ...]) -> str:
     return "".join([f"[{step}]" if isinstance(step, int) else f".{step}" for step in steps]).removeprefix(".")
 
 
-def update_text(update: RawUpdate) -> str:
+def update_text(update: raw.Update) -> str:
     parts = []
     for section in update.sections:
         actions = [_action_text(action) for action in update.actions if action.section == section]
@@ -191,7 +178,7 @@ def update_text(update: RawUpdate) -> str:
     return " ".join(parts)
 
 
-def _action_text(action: RawAction) -> str:
+def _action_text(action: raw.Action) -> str:
     path = path_text(action.path.steps)
     if action.operand is None:
         return path

@@ -10,30 +10,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 
 from trizone.dynamo.errors import ApiError, request_validation
+from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.compile import Compiled, Template
 from trizone.dynamo.expressions.projection import paths_of
-from trizone.dynamo.expressions.tree import (
-    Action,
-    Add,
-    And,
-    AttributeExists,
-    AttributeNotExists,
-    BeginsWith,
-    Between,
-    Compare,
-    Condition,
-    Contains,
-    DeleteFrom,
-    In,
-    Not,
-    Or,
-    Path,
-    Projection,
-    Remove,
-    Set,
-    Update,
-    Value,
-)
 from trizone.dynamo.expressions.types import ADDABLE, SETS, type_of
 from trizone.dynamo.values import AttributeValue, canonical_value, check_attribute_name, compare
 
@@ -81,7 +60,7 @@ def compile_legacy(
     """
     _check_conditional_operator(conditional_operator, expected, filter)
     slots = ValueSlots()
-    join = Or if conditional_operator == "OR" else And
+    join = tree.Or if conditional_operator == "OR" else tree.And
     template = Template(
         update=None if attribute_updates is None else _update(attribute_updates, slots),
         condition=_joined(join, [_expected(name, each, slots) for name, each in (expected or {}).items()]),
@@ -100,15 +79,15 @@ class ValueSlots:
     def __init__(self, values: Sequence[AttributeValue] = ()) -> None:
         self.values = list(values)
 
-    def take(self, value: AttributeValue) -> Value:
+    def take(self, value: AttributeValue) -> tree.Value:
         """The slot of a value, which is canonical."""
         self.values.append(value)
-        return Value(len(self.values) - 1)
+        return tree.Value(len(self.values) - 1)
 
 
-def compile_key_conditions(conditions: Mapping[str, Any], slots: ValueSlots) -> Condition | None:
+def compile_key_conditions(conditions: Mapping[str, Any], slots: ValueSlots) -> tree.Condition | None:
     """The KeyConditions of a Query as a key condition; None if there are none."""
-    compiled = _joined(And, [_condition(name, each, slots) for name, each in conditions.items()])
+    compiled = _joined(tree.And, [_condition(name, each, slots) for name, each in conditions.items()])
     for condition in conditions.values():
         if condition["ComparisonOperator"] in _NOT_FOR_KEYS:
             raise _invalid("Attempted conditional constraint is not an indexable operation")
@@ -119,10 +98,10 @@ def _invalid(text: str) -> ApiError:
     return request_validation(f"One or more parameter values were invalid: {text}")
 
 
-def _attribute(name: str) -> Path:
+def _attribute(name: str) -> tree.Path:
     """The path to a top-level attribute, after validating its name."""
     check_attribute_name(name)
-    return Path((name,))
+    return tree.Path((name,))
 
 
 # --- conditions ---
@@ -141,7 +120,7 @@ def _check_conditional_operator(
         )
 
 
-def _joined(join: type[And] | type[Or], conditions: Sequence[Condition]) -> Condition | None:
+def _joined(join: type[tree.And] | type[tree.Or], conditions: Sequence[tree.Condition]) -> tree.Condition | None:
     """The conditions joined into a balanced tree; None if there are none."""
     if not conditions:
         return None
@@ -154,7 +133,7 @@ def _joined(join: type[And] | type[Or], conditions: Sequence[Condition]) -> Cond
     return join(left, right)
 
 
-def _expected(name: str, condition: Mapping[str, Any], slots: ValueSlots) -> Condition:
+def _expected(name: str, condition: Mapping[str, Any], slots: ValueSlots) -> tree.Condition:
     """One member of Expected: a condition, or the older pair of Exists and Value."""
     arguments, value = condition.get("AttributeValueList"), condition.get("Value")
     operator, exists = condition.get("ComparisonOperator"), condition.get("Exists")
@@ -173,45 +152,45 @@ def _expected(name: str, condition: Mapping[str, Any], slots: ValueSlots) -> Con
     return _compared(name, operator, arguments if value is None else [value], slots)
 
 
-def _existence(name: str, exists: bool | None, value: Any, slots: ValueSlots) -> Condition:
+def _existence(name: str, exists: bool | None, value: Any, slots: ValueSlots) -> tree.Condition:
     if exists is False:
         if value is not None:
             raise _invalid(f"Value cannot be used when Exists is false for Attribute: {name}")
-        return AttributeNotExists(_attribute(name))
+        return tree.AttributeNotExists(_attribute(name))
     if value is None:
         shown = "null" if exists is None else "true"
         raise _invalid(f"Value must be provided when Exists is {shown} for Attribute: {name}")
-    return Compare("=", _attribute(name), slots.take(canonical_value(value)))
+    return tree.Compare("=", _attribute(name), slots.take(canonical_value(value)))
 
 
-def _condition(name: str, condition: Mapping[str, Any], slots: ValueSlots) -> Condition:
+def _condition(name: str, condition: Mapping[str, Any], slots: ValueSlots) -> tree.Condition:
     return _compared(name, condition["ComparisonOperator"], condition.get("AttributeValueList"), slots)
 
 
-def _compared(name: str, operator: str, arguments: Sequence[Any] | None, slots: ValueSlots) -> Condition:
+def _compared(name: str, operator: str, arguments: Sequence[Any] | None, slots: ValueSlots) -> tree.Condition:
     values = [canonical_value(argument) for argument in arguments or ()]
     _check_arguments(operator, values)
     path = _attribute(name)
     taken = [slots.take(value) for value in values]
     if operator in _COMPARISONS:
-        return Compare(_COMPARISONS[operator], path, taken[0])
+        return tree.Compare(_COMPARISONS[operator], path, taken[0])
     match operator:
         case "NULL":
-            return AttributeNotExists(path)
+            return tree.AttributeNotExists(path)
         case "NOT_NULL":
-            return AttributeExists(path)
+            return tree.AttributeExists(path)
         case "BETWEEN":
-            return Between(path, taken[0], taken[1])
+            return tree.Between(path, taken[0], taken[1])
         case "IN":
-            return In(path, tuple(taken))
+            return tree.In(path, tuple(taken))
         case "BEGINS_WITH":
-            return BeginsWith(path, taken[0])
+            return tree.BeginsWith(path, taken[0])
         case "CONTAINS":
-            return Contains(path, taken[0])
+            return tree.Contains(path, taken[0])
         case _:
             # NOT_CONTAINS is false for a missing attribute, unlike `NOT contains(…)` (Alternator's conditions.cc, whose
             # tests are run against DynamoDB).
-            return And(AttributeExists(path), Not(Contains(path, taken[0])))
+            return tree.And(tree.AttributeExists(path), tree.Not(tree.Contains(path, taken[0])))
 
 
 def _check_arguments(operator: str, values: Sequence[AttributeValue]) -> None:
@@ -232,30 +211,30 @@ def _check_arguments(operator: str, values: Sequence[AttributeValue]) -> None:
 # --- updates and projections ---
 
 
-def _update(updates: Mapping[str, Any], slots: ValueSlots) -> Update:
+def _update(updates: Mapping[str, Any], slots: ValueSlots) -> tree.Update:
     return tuple([_action(name, each, slots) for name, each in updates.items()])
 
 
-def _action(name: str, update: Mapping[str, Any], slots: ValueSlots) -> Action:
-    path, action, raw = _attribute(name), update.get("Action") or "PUT", update.get("Value")
-    if raw is None:
+def _action(name: str, update: Mapping[str, Any], slots: ValueSlots) -> tree.Action:
+    path, action, given = _attribute(name), update.get("Action") or "PUT", update.get("Value")
+    if given is None:
         if action != "DELETE":
             raise _invalid("Only DELETE action is allowed when no attribute value is specified")
-        return Remove(path)
-    value = canonical_value(raw)
+        return tree.Remove(path)
+    value = canonical_value(given)
     kind = type_of(value)
     if action == "DELETE":
         if kind not in SETS:
             raise _invalid(f"DELETE action with value is not supported for the type {kind}")
-        return DeleteFrom(path, slots.take(value), legacy=True)
+        return tree.DeleteFrom(path, slots.take(value), legacy=True)
     if action == "ADD":
         if kind not in _LIST_ADDABLE:
             raise _invalid(f"ADD action is not supported for the type {kind}")
-        return Add(path, slots.take(value), legacy=True)
-    return Set(path, slots.take(value))
+        return tree.Add(path, slots.take(value), legacy=True)
+    return tree.Set(path, slots.take(value))
 
 
-def _projection(names: Sequence[str]) -> Projection:
+def _projection(names: Sequence[str]) -> tree.Projection:
     seen = set()
     for name in names:
         if name in seen:

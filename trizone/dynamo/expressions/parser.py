@@ -26,23 +26,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Sequence
 from typing import Any, Literal, TypeAlias, cast
 
-from trizone.dynamo.expressions.raw import (
-    RawAction,
-    RawArithmetic,
-    RawBetween,
-    RawCall,
-    RawCompare,
-    RawCondition,
-    RawIn,
-    RawLogical,
-    RawNot,
-    RawOperand,
-    RawPath,
-    RawProjection,
-    RawUpdate,
-    RawValue,
-    Section,
-)
+from trizone.dynamo.expressions import raw
 from trizone.dynamo.expressions.tokens import syntax_error, tokenize
 
 OPERATORS_MAX = 300
@@ -57,7 +41,7 @@ _UPDATE_CALLS_MAX = 300
 _COMPARATORS = frozenset(["=", "<>", "<", "<=", ">", ">="])
 _CONDITION_KEYWORDS = frozenset(["AND", "OR", "NOT", "BETWEEN", "IN"])
 _SECTIONS = frozenset(["SET", "REMOVE", "ADD", "DELETE"])
-_OPERANDS = (RawPath, RawValue, RawCall)
+_OPERANDS = (raw.Path, raw.Value, raw.Call)
 
 _Rule: TypeAlias = Generator[Any, Any, Any]
 
@@ -66,22 +50,22 @@ class MalformedError(Exception):
     """An invalid expression. Carries DynamoDB's message without the prefix "Invalid …Expression: "."""
 
 
-def parse_condition(text: str) -> RawCondition:
+def parse_condition(text: str) -> raw.Condition:
     """The raw tree of a condition, filter or key condition; raises `MalformedError`."""
     parser = _Parser(text, _CONDITION_KEYWORDS, _CONDITION_CALLS_MAX)
-    return cast(RawCondition, parser.whole(parser.condition()))
+    return cast(raw.Condition, parser.whole(parser.condition()))
 
 
-def parse_update(text: str) -> RawUpdate:
+def parse_update(text: str) -> raw.Update:
     """The raw tree of an update; raises `MalformedError`."""
     parser = _Parser(text, _SECTIONS, _UPDATE_CALLS_MAX)
-    return cast(RawUpdate, parser.whole(parser.update()))
+    return cast(raw.Update, parser.whole(parser.update()))
 
 
-def parse_projection(text: str) -> RawProjection:
+def parse_projection(text: str) -> raw.Projection:
     """The paths of a projection; raises `MalformedError`."""
     parser = _Parser(text, frozenset(), 0)
-    return cast(RawProjection, parser.whole(parser.projection()))
+    return cast(raw.Projection, parser.whole(parser.projection()))
 
 
 def _run(rule: _Rule) -> Any:
@@ -145,7 +129,7 @@ class _Parser:
         self._operators += negations
         condition = yield self._term(bracket and not negations)
         for _ in range(negations):
-            condition = RawNot(condition)
+            condition = raw.Not(condition)
         return condition
 
     def _term(self, bracket: bool) -> _Rule:
@@ -159,37 +143,37 @@ class _Parser:
         comparison = yield self._comparison(first)
         if comparison is not None:
             return comparison
-        if isinstance(first, RawCall) or (bracket and self._token.text == ")"):
+        if isinstance(first, raw.Call) or (bracket and self._token.text == ")"):
             return first
         raise self._unexpected()
 
-    def _comparison(self, first: RawOperand) -> _Rule:
+    def _comparison(self, first: raw.Operand) -> _Rule:
         """The comparison that begins with this operand, or None where none follows."""
         symbol = self._token.text
         if symbol in _COMPARATORS:
             self._take()
             self._operators += 1
-            return RawCompare(cast(Any, symbol), first, (yield self._operand()))
+            return raw.Compare(cast(Any, symbol), first, (yield self._operand()))
         if self._accept_keyword("BETWEEN"):
             self._operators += 1
             low = yield self._operand()
             if not self._accept_keyword("AND"):
                 raise self._unexpected()
-            return RawBetween(first, low, (yield self._operand()))
+            return raw.Between(first, low, (yield self._operand()))
         if self._accept_keyword("IN"):
             self._operators += 1
-            return RawIn(first, (yield self._operands()))
+            return raw.In(first, (yield self._operands()))
         return None
 
     def _lone_operand(self, node: object) -> bool:
         """Whether this is an operand in a bracket, to be compared with something outside of it."""
-        return isinstance(node, (RawPath, RawValue))
+        return isinstance(node, (raw.Path, raw.Value))
 
     # --- updates ---
 
     def update(self) -> _Rule:
-        actions: list[RawAction] = []
-        sections: list[Section] = []
+        actions: list[raw.Action] = []
+        sections: list[raw.Section] = []
         while not sections or self._token.kind != "end":
             section = self._section()
             sections.append(section)
@@ -197,30 +181,30 @@ class _Parser:
                 actions.append((yield self._action(section)))
                 if not self._accept(","):
                     break
-        return RawUpdate(tuple(actions), tuple(sections))
+        return raw.Update(tuple(actions), tuple(sections))
 
-    def _section(self) -> Section:
+    def _section(self) -> raw.Section:
         word = self._token.text.upper()
         if self._token.kind != "word" or word not in _SECTIONS:
             raise self._unexpected()
         self._take()
-        return cast(Section, word)
+        return cast(raw.Section, word)
 
-    def _action(self, section: Section) -> _Rule:
+    def _action(self, section: raw.Section) -> _Rule:
         path = self._path()
         if section == "REMOVE":
-            return RawAction(section, path, None)
+            return raw.Action(section, path, None)
         if section == "SET":
             self._expect("=")
-            return RawAction(section, path, (yield self._sum()))
+            return raw.Action(section, path, (yield self._sum()))
         if self._token.kind != "value":
             raise self._unexpected()
-        return RawAction(section, path, RawValue(self._take()))
+        return raw.Action(section, path, raw.Value(self._take()))
 
     def _sum(self) -> _Rule:
         if self._token.text == "(":
             left = yield self._bracket(self._sum)
-            if isinstance(left, RawArithmetic):
+            if isinstance(left, raw.Arithmetic):
                 return left
         else:
             left = yield self._operand()
@@ -229,7 +213,7 @@ class _Parser:
             return left
         self._take()
         self._operators += 1
-        return RawArithmetic(cast(Any, operator), left, (yield self._operand()))
+        return raw.Arithmetic(cast(Any, operator), left, (yield self._operand()))
 
     # --- projections ---
 
@@ -247,7 +231,7 @@ class _Parser:
         if token.text == "(":
             return self._longer_path((yield self._bracket(self._operand)))
         if token.kind == "value":
-            return RawValue(self._take())
+            return raw.Value(self._take())
         if token.kind == "word" and self._tokens[self._position + 1].text == "(" and not self._at_keyword():
             return (yield self._call())
         return self._path()
@@ -266,7 +250,7 @@ class _Parser:
         self._calls += 1
         if self._calls > self._calls_max:
             raise MalformedError(f"The function is not allowed to be used this way in an expression; function: {name}")
-        call = RawCall(name, (yield self._operands()))
+        call = raw.Call(name, (yield self._operands()))
         self._calls -= 1
         return call
 
@@ -282,16 +266,16 @@ class _Parser:
         self._bracketed = inner
         return inner
 
-    def _path(self) -> RawPath:
+    def _path(self) -> raw.Path:
         return self._steps([self._step()])
 
     def _longer_path(self, head: Any) -> Any:
         """A path that continues after parentheses: `(a).b`."""
-        if isinstance(head, RawPath) and self._token.text in (".", "["):
+        if isinstance(head, raw.Path) and self._token.text in (".", "["):
             return self._steps(list(head.steps))
         return head
 
-    def _steps(self, steps: list[str | int]) -> RawPath:
+    def _steps(self, steps: list[str | int]) -> raw.Path:
         while True:
             if self._accept("."):
                 steps.append(self._step())
@@ -301,7 +285,7 @@ class _Parser:
                 steps.append(int(self._take()))
                 self._expect("]")
             else:
-                return RawPath(tuple(steps))
+                return raw.Path(tuple(steps))
 
     def _step(self) -> str:
         if self._token.kind == "name" or (self._token.kind == "word" and not self._at_keyword()):
@@ -342,9 +326,9 @@ class _Parser:
         return MalformedError(syntax_error(self._text, self._tokens, self._position))
 
 
-def _balanced(operator: Literal["AND", "OR"], terms: Sequence[RawCondition]) -> RawCondition:
+def _balanced(operator: Literal["AND", "OR"], terms: Sequence[raw.Condition]) -> raw.Condition:
     """The chain as a balanced tree. The terms keep their order of evaluation."""
     if len(terms) == 1:
         return terms[0]
     middle = len(terms) // 2
-    return RawLogical(operator, _balanced(operator, terms[:middle]), _balanced(operator, terms[middle:]))
+    return raw.Logical(operator, _balanced(operator, terms[:middle]), _balanced(operator, terms[middle:]))

@@ -12,75 +12,75 @@ import msgspec
 Section: TypeAlias = Literal["SET", "REMOVE", "ADD", "DELETE"]
 
 
-class RawPath(msgspec.Struct, frozen=True):
+class Path(msgspec.Struct, frozen=True):
     steps: tuple[str | int, ...]
 
 
-class RawValue(msgspec.Struct, frozen=True):
+class Value(msgspec.Struct, frozen=True):
     """A value placeholder, with its colon."""
 
     name: str
 
 
-class RawCall(msgspec.Struct, frozen=True):
+class Call(msgspec.Struct, frozen=True):
     """A function call; in a condition it may stand for an operand or for a condition."""
 
     name: str
-    arguments: tuple[RawOperand, ...]
+    arguments: tuple[Operand, ...]
 
 
-class RawArithmetic(msgspec.Struct, frozen=True):
+class Arithmetic(msgspec.Struct, frozen=True):
     operator: Literal["+", "-"]
-    left: RawOperand
-    right: RawOperand
+    left: Operand
+    right: Operand
 
 
-RawOperand: TypeAlias = RawPath | RawValue | RawCall | RawArithmetic
+Operand: TypeAlias = Path | Value | Call | Arithmetic
 
 
-class RawLogical(msgspec.Struct, frozen=True):
+class Logical(msgspec.Struct, frozen=True):
     operator: Literal["AND", "OR"]
-    left: RawCondition
-    right: RawCondition
+    left: Condition
+    right: Condition
 
 
-class RawNot(msgspec.Struct, frozen=True):
-    condition: RawCondition
+class Not(msgspec.Struct, frozen=True):
+    condition: Condition
 
 
-class RawCompare(msgspec.Struct, frozen=True):
+class Compare(msgspec.Struct, frozen=True):
     operator: Literal["=", "<>", "<", "<=", ">", ">="]
-    left: RawOperand
-    right: RawOperand
+    left: Operand
+    right: Operand
 
 
-class RawBetween(msgspec.Struct, frozen=True):
-    operand: RawOperand
-    low: RawOperand
-    high: RawOperand
+class Between(msgspec.Struct, frozen=True):
+    operand: Operand
+    low: Operand
+    high: Operand
 
 
-class RawIn(msgspec.Struct, frozen=True):
-    operand: RawOperand
-    choices: tuple[RawOperand, ...]
+class In(msgspec.Struct, frozen=True):
+    operand: Operand
+    choices: tuple[Operand, ...]
 
 
-RawCondition: TypeAlias = RawLogical | RawNot | RawCompare | RawBetween | RawIn | RawCall
+Condition: TypeAlias = Logical | Not | Compare | Between | In | Call
 
 
-class RawAction(msgspec.Struct, frozen=True):
+class Action(msgspec.Struct, frozen=True):
     """One action of an update; `operand` is None for REMOVE."""
 
     section: Section
-    path: RawPath
-    operand: RawOperand | None
+    path: Path
+    operand: Operand | None
 
 
-class RawUpdate(msgspec.Struct, frozen=True):
+class Update(msgspec.Struct, frozen=True):
     """The actions in the order written, and the sections in the order written, with repetitions."""
 
-    actions: tuple[RawAction, ...]
+    actions: tuple[Action, ...]
     sections: tuple[Section, ...]
 
 
-RawProjection: TypeAlias = tuple[RawPath, ...]
+Projection: TypeAlias = tuple[Path, ...]

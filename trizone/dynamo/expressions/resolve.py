@@ -9,53 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, cast
 
-from trizone.dynamo.expressions import types
+from trizone.dynamo.expressions import raw, tree, types
 from trizone.dynamo.expressions.parser import MalformedError
 from trizone.dynamo.expressions.paths import check_apart, check_depth, shown
-from trizone.dynamo.expressions.raw import (
-    RawAction,
-    RawArithmetic,
-    RawBetween,
-    RawCall,
-    RawCompare,
-    RawCondition,
-    RawIn,
-    RawLogical,
-    RawNot,
-    RawOperand,
-    RawPath,
-    RawProjection,
-    RawUpdate,
-    RawValue,
-)
-from trizone.dynamo.expressions.tree import (
-    Action,
-    Add,
-    And,
-    Arithmetic,
-    AttributeExists,
-    AttributeNotExists,
-    AttributeType,
-    BeginsWith,
-    Between,
-    Compare,
-    Condition,
-    Contains,
-    DeleteFrom,
-    IfNotExists,
-    In,
-    ListAppend,
-    Not,
-    Operand,
-    Or,
-    Path,
-    Projection,
-    Remove,
-    Set,
-    Size,
-    Update,
-    Value,
-)
 
 CHOICES_MAX = 100
 """Operands in the brackets of IN."""
@@ -78,41 +34,41 @@ class Resolver:
 
     # --- conditions ---
 
-    def condition(self, node: RawCondition) -> Condition:
+    def condition(self, node: raw.Condition) -> tree.Condition:
         """The resolved condition. Recurses once per level; the operator limit bounds the depth."""
         match node:
-            case RawLogical(operator, left, right):
+            case raw.Logical(operator, left, right):
                 resolved = self.condition(left)
-                return (And if operator == "AND" else Or)(resolved, self.condition(right))
-            case RawNot(condition):
-                return Not(self.condition(condition))
-            case RawCompare():
+                return (tree.And if operator == "AND" else tree.Or)(resolved, self.condition(right))
+            case raw.Not(condition):
+                return tree.Not(self.condition(condition))
+            case raw.Compare():
                 return self._compare(node)
-            case RawBetween():
+            case raw.Between():
                 return self._between(node)
-            case RawIn():
+            case raw.In():
                 return self._in(node)
-            case RawCall():
+            case raw.Call():
                 return self._condition_call(node)
 
-    def _compare(self, node: RawCompare) -> Condition:
+    def _compare(self, node: raw.Compare) -> tree.Condition:
         left, right = self._operand(node.left), self._operand(node.right)
         _check_distinct(node.operator, left, right)
         if node.operator not in ("=", "<>"):
             self._require(left, types.ORDERED, node.operator)
             self._require(right, types.ORDERED, node.operator)
-        return Compare(node.operator, left, right)
+        return tree.Compare(node.operator, left, right)
 
-    def _between(self, node: RawBetween) -> Condition:
+    def _between(self, node: raw.Between) -> tree.Condition:
         operand, low, high = self._operand(node.operand), self._operand(node.low), self._operand(node.high)
         _check_distinct("BETWEEN", operand, low, high)
         for each in (operand, low, high):
             self._require(each, types.ORDERED, "BETWEEN")
-        if isinstance(low, Value) and isinstance(high, Value):
+        if isinstance(low, tree.Value) and isinstance(high, tree.Value):
             self.checks.append(types.bounds(low.slot, high.slot))
-        return Between(operand, low, high)
+        return tree.Between(operand, low, high)
 
-    def _in(self, node: RawIn) -> Condition:
+    def _in(self, node: raw.In) -> tree.Condition:
         operand = self._operand(node.operand)
         choices = tuple([self._operand(choice) for choice in node.choices])
         if len(choices) > CHOICES_MAX:
@@ -120,72 +76,72 @@ class Resolver:
                 f"The IN operator is provided with too many operands; number of operands: {len(choices)}"
             )
         _check_distinct("IN", operand, *choices)
-        return In(operand, choices)
+        return tree.In(operand, choices)
 
-    def _condition_call(self, call: RawCall) -> Condition:
+    def _condition_call(self, call: raw.Call) -> tree.Condition:
         arguments = [self._operand(argument) for argument in call.arguments]
         first = arguments[0]
         if call.name in ("attribute_exists", "attribute_not_exists"):
             path = _document_path(call.name, first)
-            return AttributeExists(path) if call.name == "attribute_exists" else AttributeNotExists(path)
+            return tree.AttributeExists(path) if call.name == "attribute_exists" else tree.AttributeNotExists(path)
         second = arguments[1]
         _check_distinct(call.name, first, second)
         if call.name == "attribute_type":  # takes a value, too (measured, October 2026: ExtendDB, semantics/mod.rs)
-            return AttributeType(first, self._type_operand(second))
+            return tree.AttributeType(first, self._type_operand(second))
         if call.name == "contains":
-            return Contains(first, second)
+            return tree.Contains(first, second)
         self._require(first, types.PREFIXED, call.name)
         self._require(second, types.PREFIXED, call.name)
-        return BeginsWith(first, second)
+        return tree.BeginsWith(first, second)
 
-    def _type_operand(self, operand: Operand) -> Operand:
-        if not isinstance(operand, Value):
-            kind = "N" if isinstance(operand, Size) else types.ANY_TYPE
+    def _type_operand(self, operand: tree.Operand) -> tree.Operand:
+        if not isinstance(operand, tree.Value):
+            kind = "N" if isinstance(operand, tree.Size) else types.ANY_TYPE
             raise MalformedError(types.wrong_operand("attribute_type", kind))
         self.checks.append(types.type_name(operand.slot))
         return operand
 
     # --- updates ---
 
-    def update(self, update: RawUpdate) -> Update:
+    def update(self, update: raw.Update) -> tree.Update:
         """The resolved update. Its paths are compared last (measured, October 2026: ExtendDB, semantics/mod.rs)."""
         actions = tuple([self._action(action, self._path(action.path)) for action in update.actions])
         check_apart([action.path.steps for action in actions])
         return actions
 
-    def _action(self, action: RawAction, path: Path) -> Action:
+    def _action(self, action: raw.Action, path: tree.Path) -> tree.Action:
         if action.operand is None:
-            return Remove(path)
+            return tree.Remove(path)
         if action.section == "SET":
-            return Set(path, self._update_operand(action.operand))
-        value = cast(Value, self._operand(action.operand))
+            return tree.Set(path, self._update_operand(action.operand))
+        value = cast(tree.Value, self._operand(action.operand))
         if action.section == "ADD":
             self.checks.append(types.action_type(value.slot, types.ADDABLE, "ADD"))
-            return Add(path, value)
+            return tree.Add(path, value)
         self.checks.append(types.action_type(value.slot, types.SETS, "DELETE"))
-        return DeleteFrom(path, value)
+        return tree.DeleteFrom(path, value)
 
-    def _update_operand(self, operand: RawOperand) -> Operand:
+    def _update_operand(self, operand: raw.Operand) -> tree.Operand:
         """Uses one stack frame per level, since function calls can nest a few hundred deep."""
-        if isinstance(operand, RawArithmetic):
+        if isinstance(operand, raw.Arithmetic):
             left = self._update_operand(operand.left)
             right = self._update_operand(operand.right)
             self._require(left, types.NUMBER, operand.operator)
             self._require(right, types.NUMBER, operand.operator)
-            return Arithmetic(operand.operator, left, right)
-        if not isinstance(operand, RawCall):
+            return tree.Arithmetic(operand.operator, left, right)
+        if not isinstance(operand, raw.Call):
             return self._operand(operand)
         first = self._update_operand(operand.arguments[0])
         second = self._update_operand(operand.arguments[1])
         if operand.name == "if_not_exists":
-            return IfNotExists(_document_path(operand.name, first), second)
+            return tree.IfNotExists(_document_path(operand.name, first), second)
         self._require(first, types.LIST, operand.name)
         self._require(second, types.LIST, operand.name)
-        return ListAppend(first, second)
+        return tree.ListAppend(first, second)
 
     # --- projections ---
 
-    def projection(self, paths: RawProjection) -> Projection:
+    def projection(self, paths: raw.Projection) -> tree.Projection:
         """The resolved paths of a projection."""
         resolved = tuple([self._path(path) for path in paths])
         check_apart([path.steps for path in resolved])
@@ -193,37 +149,37 @@ class Resolver:
 
     # --- operands ---
 
-    def _operand(self, operand: RawOperand) -> Operand:
+    def _operand(self, operand: raw.Operand) -> tree.Operand:
         match operand:
-            case RawPath():
+            case raw.Path():
                 return self._path(operand)
-            case RawValue(name):
+            case raw.Value(name):
                 return self._value(name)
-            case RawCall(_, (argument,)):  # size: the only function that `shape` lets through
+            case raw.Call(_, (argument,)):  # size: the only function that `shape` lets through
                 return self._size(self._operand(argument))
         raise AssertionError(operand)
 
-    def _size(self, argument: Operand) -> Operand:
+    def _size(self, argument: tree.Operand) -> tree.Operand:
         self._require(argument, types.SIZED, "size")
-        return Size(cast(Any, argument))
+        return tree.Size(cast(Any, argument))
 
-    def _value(self, name: str) -> Value:
+    def _value(self, name: str) -> tree.Value:
         slot = self._slots.get(name)
         if slot is None:
             raise MalformedError(
                 f"An expression attribute value used in expression is not defined; attribute value: {name}"
             )
         self.used_values.add(name)
-        return Value(slot)
+        return tree.Value(slot)
 
-    def _path(self, path: RawPath) -> Path:
+    def _path(self, path: raw.Path) -> tree.Path:
         steps = tuple([self._step(step) for step in path.steps])
         check_depth(steps)
         attribute = cast(str, steps[0])
         self.attributes.add(attribute)
         if len(steps) > 1:
             self.nested_attributes.add(attribute)
-        return Path(steps)
+        return tree.Path(steps)
 
     def _step(self, step: str | int) -> str | int:
         if isinstance(step, int) or step[0] != "#":
@@ -236,22 +192,22 @@ class Resolver:
         self.used_names.add(step)
         return name
 
-    def _require(self, operand: Operand, allowed: frozenset[str], function: str) -> None:
+    def _require(self, operand: tree.Operand, allowed: frozenset[str], function: str) -> None:
         """The operand must have one of these types, as far as that can be known without the item."""
-        if isinstance(operand, Value):
+        if isinstance(operand, tree.Value):
             self.checks.append(types.operand_type(operand.slot, allowed, function))
-        elif isinstance(operand, Size) and "N" not in allowed:
+        elif isinstance(operand, tree.Size) and "N" not in allowed:
             raise MalformedError(types.wrong_operand(function, "N"))
 
 
-def _document_path(function: str, operand: Operand) -> Path:
-    if not isinstance(operand, Path):
+def _document_path(function: str, operand: tree.Operand) -> tree.Path:
+    if not isinstance(operand, tree.Path):
         raise MalformedError(f"Operator or function requires a document path; operator or function: {function}")
     return operand
 
 
-def _check_distinct(operator: str, first: Operand, *others: Operand) -> None:
-    if isinstance(first, Path) and first in others:
+def _check_distinct(operator: str, first: tree.Operand, *others: tree.Operand) -> None:
+    if isinstance(first, tree.Path) and first in others:
         raise MalformedError(
             "The first operand must be distinct from the remaining operands for this operator or function; "
             f"operator: {operator}, first operand: {shown(first.steps)}"

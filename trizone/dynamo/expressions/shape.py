@@ -5,21 +5,8 @@ They run over the whole expression, in the order it is written, before any place
 
 from __future__ import annotations
 
+from trizone.dynamo.expressions import raw
 from trizone.dynamo.expressions.parser import MalformedError
-from trizone.dynamo.expressions.raw import (
-    RawArithmetic,
-    RawBetween,
-    RawCall,
-    RawCompare,
-    RawCondition,
-    RawIn,
-    RawLogical,
-    RawNot,
-    RawOperand,
-    RawPath,
-    RawProjection,
-    RawUpdate,
-)
 from trizone.dynamo.expressions.reserved import is_reserved
 
 INDEX_MAX = 2**31 - 1
@@ -37,25 +24,25 @@ _OPERANDS = _CONDITION_FUNCTIONS | _OPERAND_FUNCTIONS | _UPDATE_FUNCTIONS
 """How many operands each function takes. Function names are case-sensitive."""
 
 
-def check_condition(node: RawCondition) -> None:
+def check_condition(node: raw.Condition) -> None:
     """Raises `MalformedError` for a condition whose words or functions are wrong."""
     match node:
-        case RawLogical(_, left, right):
+        case raw.Logical(_, left, right):
             check_condition(left)
             check_condition(right)
-        case RawNot(condition):
+        case raw.Not(condition):
             check_condition(condition)
-        case RawCall():
+        case raw.Call():
             _check_condition_call(node, _CONDITION_FUNCTIONS)
-        case RawCompare(_, left_operand, right_operand):
+        case raw.Compare(_, left_operand, right_operand):
             _check_operands(left_operand, right_operand)
-        case RawBetween(operand, low, high):
+        case raw.Between(operand, low, high):
             _check_operands(operand, low, high)
-        case RawIn(operand, choices):
+        case raw.In(operand, choices):
             _check_operands(operand, *choices)
 
 
-def check_update(update: RawUpdate) -> None:
+def check_update(update: raw.Update) -> None:
     """Raises `MalformedError` for an update whose words, functions or sections are wrong."""
     for action in update.actions:
         _check_path(action.path)
@@ -66,21 +53,21 @@ def check_update(update: RawUpdate) -> None:
             raise MalformedError(f'The "{section}" section can only be used once in an update expression;')
 
 
-def check_projection(paths: RawProjection) -> None:
+def check_projection(paths: raw.Projection) -> None:
     """Raises `MalformedError` for a projection that uses a reserved word or an impossible index."""
     for path in paths:
         _check_path(path)
 
 
-def _check_operands(*operands: RawOperand) -> None:
+def _check_operands(*operands: raw.Operand) -> None:
     for operand in operands:
-        if isinstance(operand, RawCall):
+        if isinstance(operand, raw.Call):
             _check_condition_call(operand, _OPERAND_FUNCTIONS)
-        elif isinstance(operand, RawPath):
+        elif isinstance(operand, raw.Path):
             _check_path(operand)
 
 
-def _check_condition_call(call: RawCall, allowed: dict[str, int]) -> None:
+def _check_condition_call(call: raw.Call, allowed: dict[str, int]) -> None:
     _check_function(call)
     if call.name in _UPDATE_FUNCTIONS:
         raise MalformedError(f"The function is not allowed in a condition expression; function: {call.name}")
@@ -90,16 +77,16 @@ def _check_condition_call(call: RawCall, allowed: dict[str, int]) -> None:
     _check_operands(*call.arguments)
 
 
-def _check_update_operand(operand: RawOperand, *, inner: bool = False) -> None:
+def _check_update_operand(operand: raw.Operand, *, inner: bool = False) -> None:
     """`inner`: the operand is one of a function or of a sum, which may not be list_append (measured, October 2026:
     ExtendDB, semantics/mod.rs)."""
     match operand:
-        case RawPath():
+        case raw.Path():
             _check_path(operand)
-        case RawArithmetic(_, left, right):
+        case raw.Arithmetic(_, left, right):
             _check_update_operand(left, inner=True)
             _check_update_operand(right, inner=True)
-        case RawCall(name, arguments):
+        case raw.Call(name, arguments):
             _check_function(operand)
             if name not in _UPDATE_FUNCTIONS:
                 raise MalformedError(f"The function is not allowed in an update expression; function: {name}")
@@ -114,12 +101,12 @@ def _misplaced(function: str) -> MalformedError:
     return MalformedError(f"The function is not allowed to be used this way in an expression; function: {function}")
 
 
-def _check_function(call: RawCall) -> None:
+def _check_function(call: raw.Call) -> None:
     if call.name not in _OPERANDS:
         raise MalformedError(f"Invalid function name; function: {call.name}")
 
 
-def _check_count(call: RawCall) -> None:
+def _check_count(call: raw.Call) -> None:
     if len(call.arguments) != _OPERANDS[call.name]:
         raise MalformedError(
             "Incorrect number of operands for operator or function; "
@@ -127,7 +114,7 @@ def _check_count(call: RawCall) -> None:
         )
 
 
-def _check_path(path: RawPath) -> None:
+def _check_path(path: raw.Path) -> None:
     for step in path.steps:
         if isinstance(step, int):
             if step > INDEX_MAX:
