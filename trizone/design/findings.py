@@ -6,7 +6,8 @@ from collections.abc import Iterator, Sequence
 from math import ceil
 from typing import Final
 
-from trizone.design.costs import provisioned_units
+from trizone.design.costs import GB, provisioned_units
+from trizone.design.sample import TABLE, KeySpace, key_spaces
 from trizone.design.usage import PARTITIONS, DesignFinding, PartitionLoad, PatternUse, TableUse, figure
 from trizone.dynamo.table import Index
 from trizone.dynamo.throttling import Direction
@@ -18,6 +19,9 @@ WASTED_UNITS_MIN: Final = 0.5
 INDEX_COST_MIN: Final = 0.1
 """An index with a smaller share of its table's cost is not worth a warning."""
 INDEX_COST_FACTOR: Final = 2
+YEAR_D: Final = 365
+COLLECTION_BYTES_MAX: Final = 10 * GB
+"""DynamoDB's limit with a local index, and the size of a partition."""
 _BACK_PRESSURE: Final = " An exhausted index throttles the table's writes."
 
 
@@ -82,17 +86,15 @@ def costly_index(
 
 def short_capacity(patterns: Sequence[PatternUse], use: TableUse) -> Iterator[DesignFinding]:
     """Provisioned units that the patterns exceed."""
-    table = use.table
-    for index in (None, *table.global_indexes) if table.billing == "PROVISIONED" else ():
-        targets = [index.name] if index else ["", *(each.name for each in table.local_indexes)]
-        throughput = (index or table).throughput
-        limits: dict[Direction, int] = {"Read": throughput.read, "Write": throughput.write}
+    for space in key_spaces(use.table) if use.table.billing == "PROVISIONED" else ():
+        limits: dict[Direction, int] = {"Read": space.throughput.read, "Write": space.throughput.write}
         for direction, limit in limits.items():
-            if (needed := provisioned_units(sum(rate_of(patterns, use, each, direction) for each in targets))) > limit:
+            needed = provisioned_units(sum(rate_of(patterns, use, each, direction) for each in space.targets))
+            if needed > limit:
                 text = f"It needs {needed:,} {direction.lower()} units and has {limit:,}."
-                text += _BACK_PRESSURE if index and direction == "Write" else ""
+                text += _BACK_PRESSURE if space.name != TABLE and direction == "Write" else ""
                 remedy = "Provision more, or use auto scaling or on-demand capacity."
-                yield DesignFinding("capacity", subject_of(table.name, targets[0]), text, remedy)
+                yield DesignFinding("capacity", subject_of(use.table.name, space.name), text, remedy)
 
 
 def growing_list(pattern: str, attribute: str) -> DesignFinding:
@@ -101,13 +103,22 @@ def growing_list(pattern: str, attribute: str) -> DesignFinding:
     return DesignFinding("growth", pattern, text, "Store each element as an item, such as CUSTOMER#123 / FAVORITE#456.")
 
 
-def growing_collection(subject: str, key: str, daily_bytes: float, readers: Sequence[str], limit: int) -> DesignFinding:
-    """An item collection that loses no items. `readers` read all of it; `limit` is in bytes, or 0."""
+def growing_collection(
+    table: str, space: KeySpace, key: str, daily_bytes: float, readers: Sequence[str], *, is_real_rate: bool = True
+) -> Iterator[DesignFinding]:
+    """Yield a warning of an item collection that loses no items, if its growth does harm.
+
+    It does if a local index limits its size, if `readers` read all of it, or if it fills a table's partition in a year.
+    """
+    fills_partition = is_real_rate and space.name == TABLE and daily_bytes * YEAR_D > COLLECTION_BYTES_MAX
+    if not (space.local_indexes or readers or fills_partition):
+        return
     text = f"Item collections grow without bound: {key} gains {size_text(daily_bytes)} a day."
-    if limit:
-        text += (
-            f" With a local index its writes fail at {size_text(limit)}, in {figure(limit / max(1, daily_bytes))} days."
-        )
-    text += "".join(f' "{each}" reads a whole collection.' for each in readers)
     remedy = "Expire old items with a time to live, or add a period such as the month to the partition key."
-    return DesignFinding("growth", subject, text, remedy + (" Read with a limit or a range." if readers else ""))
+    if space.local_indexes:
+        days = figure(COLLECTION_BYTES_MAX / max(1, daily_bytes))
+        text += f" With a local index its writes fail at {size_text(COLLECTION_BYTES_MAX)}, in {days} days."
+    if readers:
+        text += f' "{readers[0]}" reads a whole collection.'
+        remedy += " Read with a limit or a range."
+    yield DesignFinding("growth", subject_of(table, space.name), text, remedy)

@@ -187,3 +187,7 @@ class Design(msgspec.Struct, frozen=True):
     patterns: tuple[AccessPattern, ...]
     prices: Prices = Prices()
     utilization: float = 1.0
+
+    def writes_of(self, entity: Entity, action: Action) -> list[AccessPattern]:
+        """Return the patterns that put, update or delete the entity's items."""
+        return [each for each in self.patterns if each.action == action and each.entities[0] is entity]

@@ -58,10 +58,8 @@ def refusal(plan: AccessPlan, among: Sequence[SampleItem]) -> Problem | None:
 
 
 def _strong_read_of(plan: AccessPlan) -> Problem:
-    return (
-        f"A strongly consistent read of the global index {plan.target} is impossible.",
-        "Accept an eventually consistent read, or serve it from the table's key or a local index.",
-    )
+    failure = f"A strongly consistent read of the global index {plan.target} is impossible."
+    return failure, "Accept an eventually consistent read, or serve it from the table's key or a local index."
 
 
 def judged(
@@ -77,9 +75,10 @@ def judged(
     is_sparse_list = is_sparse and not pattern.given and use.items_read == use.items_returned
     is_blind = plan.ignores_caller and use.items_read > use.items_returned
     if is_blind or (plan.operation == "Scan" and not is_sparse_list):
-        for other in alternatives:
-            if other.operation == "Query" and (problem := refusal(other, among)) == _strong_read_of(other):
-                return use.failed(*problem)
+        for other in alternatives if pattern.consistent and not pattern.transaction else ():
+            has_all_items = all(other.target in each.entries for each in among)
+            if other.operation == "Query" and other.is_global and has_all_items:  # only the consistency rules it out
+                return use.failed(*_strong_read_of(other))
         use = use.having(remedy=_index_for(sample, plan))
         if plan.wanted and not pattern.scan:
             how = "needs a Scan" if plan.operation == "Scan" else "reads the items of all callers"
@@ -95,7 +94,7 @@ def _wrong_result(sample: Sample, plan: AccessPlan, reading: Reading, among: Seq
     pattern, found = plan.pattern, len(reading.items)
     wanted = [each for each in among if plan.wants(each)]
     if found < (expected := min(len(wanted), pattern.limit or len(wanted))):
-        is_lost = any(sample.stored[pattern.table][each.key] is not each for each in wanted)
+        is_lost = any(map(sample.is_overwritten, wanted))
         remedy = UNIQUE_KEY_OR_IDENTITY if is_lost else "Give the parts of the keys separators and fixed widths."
         return f"It finds {found:,} of its items instead of {expected:,}.", remedy
     if name := pattern.order_by:

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from functools import lru_cache
 from hashlib import blake2b
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -16,7 +16,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.indexes import IndexEntry, IndexProjection, check_put_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
 from trizone.dynamo.keys import HASH_SIZE, row_key, validate_index_keys, validate_item_key
-from trizone.dynamo.table import Index, Table
+from trizone.dynamo.table import Index, KeySchema, Table, Throughput
 from trizone.dynamo.values import Item, dump
 
 ENTITY_ITEMS_MAX: Final = 1_500
@@ -52,6 +52,32 @@ class SampleItem(msgspec.Struct, frozen=True, eq=False):
 def indexes_of(table: Table) -> dict[str, Index]:
     """Local and global ones, by name."""
     return {index.name: index for index in table.local_indexes + table.global_indexes}
+
+
+class KeySpace(NamedTuple):
+    """What has partitions of its own: a table with its local indexes, or one global index."""
+
+    name: str
+    """The global index's name, or `TABLE`."""
+    keys: KeySchema
+    throughput: Throughput
+    local_indexes: tuple[str, ...] = ()
+
+    @property
+    def targets(self) -> tuple[str, ...]:
+        """The names of all that is stored in its partitions."""
+        return self.name, *self.local_indexes
+
+    @property
+    def has_collections(self) -> bool:
+        """Whether several items can have the same partition key."""
+        return self.name != TABLE or bool(self.keys.range)
+
+
+def key_spaces(table: Table) -> list[KeySpace]:
+    """Return the table's own key space, and then those of its global indexes."""
+    own = KeySpace(TABLE, table.keys, table.throughput, tuple(index.name for index in table.local_indexes))
+    return [own, *(KeySpace(index.name, index.keys, index.throughput) for index in table.global_indexes)]
 
 
 class Sample:
@@ -98,6 +124,10 @@ class Sample:
     def changed(self, before: SampleItem, changes: Item) -> SampleItem:
         """The item with other values, and with the attributes that follow from them."""
         return self._completed(before.entity, before.drawn | changes, before.shares)
+
+    def is_overwritten(self, item: SampleItem) -> bool:
+        """Return whether a later item of the sample has the same key."""
+        return self.stored[item.entity.table][item.key] is not item
 
     def is_generated(self, entity: Entity) -> bool:
         """Whether the entity says how to make more items than the given ones."""

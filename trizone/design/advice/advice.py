@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from itertools import product
 from typing import Final
 
 import msgspec
@@ -15,10 +16,9 @@ from trizone.design.advice.observation import PATTERNS_MAX, Observation, Pattern
 from trizone.design.advice.table_groups import GROUPS_MAX, TableGroup
 from trizone.design.costs import Prices
 from trizone.design.distributions import DAY_S
-from trizone.design.key_findings import COLLECTION_BYTES_MAX, YEAR_D
 from trizone.design.remedies import UNIQUE_KEY, scan_remedy
 from trizone.design.report import DesignReport, report_of
-from trizone.design.sample import TABLE, indexes_of
+from trizone.design.sample import TABLE, indexes_of, key_spaces
 from trizone.design.usage import (
     KEYS_SHOWN,
     PARTITIONS,
@@ -103,16 +103,14 @@ class Advice:
 
     def _loads(self, group: TableGroup, use: TableUse, patterns: list[PatternUse]) -> Iterator[PartitionLoad]:
         """The load that no busy key accounts for is spread evenly."""
-        table = use.table
         directions: tuple[Direction, ...] = ("Read", "Write")
-        for index, direction in ((each, way) for each in (None, *table.global_indexes) for way in directions):
-            held = [index.name] if index else [TABLE, *(each.name for each in table.local_indexes)]
-            if not (total := sum(findings.rate_of(patterns, use, each, direction) for each in held)):
+        for space, direction in product(key_spaces(use.table), directions):
+            if not (total := sum(findings.rate_of(patterns, use, each, direction) for each in space.targets)):
                 continue
-            counter, busy = LoadCounter(), group.loads[held[0], direction].seen(KEY_ACCESSES_MIN)
+            counter, busy = LoadCounter(), group.loads[space.name, direction].seen(KEY_ACCESSES_MIN)
             for each in busy:
                 counter.add(each.hash, None, each.amount * self._factor)
-            load = counter.load(table.name, held[0], direction)
+            load = counter.load(use.table.name, space.name, direction)
             rest = max(0.0, total - sum(load.partitions)) / PARTITIONS
             keys = [KeyLoad(key_text(list(each.key), each.key), round(each.amount * self._factor, 6)) for each in busy]
             yield replace(load, partitions=[round(each + rest, 6) for each in load.partitions], keys=keys[:KEYS_SHOWN])
@@ -128,25 +126,18 @@ class Advice:
             yield DesignFinding("unique", name, text, f"{UNIQUE_KEY} If replacing is meant, give the put a condition.")
 
     def _growing_collections(self, group: TableGroup) -> Iterator[DesignFinding]:
-        table = group.table
-        if table.ttl_attribute or group.removed > group.created * REMOVED_SHARE_MAX:
+        if group.table.ttl_attribute or group.removed > group.created * REMOVED_SHARE_MAX:
             return
-        for index in (None, *table.global_indexes):
-            held = [index.name] if index else [TABLE, *(each.name for each in table.local_indexes)]
-            if not (index or table.keys.range):
-                continue
-            own = (shape for shape in self._patterns if shape.group is group and shape.target in held)
+        for space in (each for each in key_spaces(group.table) if each.has_collections):
+            own = (shape for shape in self._patterns if shape.group is group and shape.target in space.targets)
             readers = [self._patterns[shape] for shape in own if self._observation.patterns[shape].is_whole]
-            busy = group.additions[held[0]].seen(COLLECTION_ITEMS_MIN)
+            busy = group.additions[space.name].seen(COLLECTION_ITEMS_MIN)
             sizes = ((key_text(list(each.key), each.key), each.amount * self._factor * DAY_S) for each in busy)
             key, size = next((each for each in sizes if not _PERIOD.search(each[0])), ("", 0.0))
-            is_fast = self._has_real_rates and not index and size * YEAR_D > COLLECTION_BYTES_MAX
-            if size and (held[1:] or readers or is_fast):
-                subject, limit = (
-                    findings.subject_of(self._tables[group], held[0]),
-                    COLLECTION_BYTES_MAX * bool(held[1:]),
+            if size:
+                yield from findings.growing_collection(
+                    self._tables[group], space, key, size, readers, is_real_rate=self._has_real_rates
                 )
-                yield findings.growing_collection(subject, key, size, readers[:1], limit)
 
 
 def _scan_remedy(shape: PatternShape, tally: PatternTally) -> str:

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trizone.design.advice.tallies import BusyKeys
-from trizone.dynamo.table import Table
+from trizone.dynamo.table import Index, Table
 from trizone.dynamo.throttling import Direction
 
 GROUPS_MAX: Final = 100
@@ -87,15 +87,12 @@ def _is_like(one: Table, other: Table) -> bool:
 def _with_indexes_of(earlier: Table, table: Table) -> Table:
     """Requests may have used an index that is gone."""
     names = {each.name for each in table.local_indexes + table.global_indexes}
-    return replace(
-        table,
-        local_indexes=(*table.local_indexes, *(each for each in earlier.local_indexes if each.name not in names))[
-            :INDEXES_MAX
-        ],
-        global_indexes=(*table.global_indexes, *(each for each in earlier.global_indexes if each.name not in names))[
-            :INDEXES_MAX
-        ],
-    )
+
+    def joined(current: tuple[Index, ...], former: tuple[Index, ...]) -> tuple[Index, ...]:
+        return (*current, *(each for each in former if each.name not in names))[:INDEXES_MAX]
+
+    local = joined(table.local_indexes, earlier.local_indexes)
+    return replace(table, local_indexes=local, global_indexes=joined(table.global_indexes, earlier.global_indexes))
 
 
 def _stem(name: str) -> str:
