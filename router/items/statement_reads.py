@@ -14,7 +14,7 @@ from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import tree
-from trizone.dynamo.expressions.compile import Compiled, Template
+from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.indexes import projected_names
 from trizone.dynamo.keys import next_key, row_key, validate_key
 from trizone.dynamo.table import Table
@@ -112,7 +112,7 @@ def _target(
         raise validation("Scan operation not supported on this index type")
     if body.get("ConsistentRead") and any(index.name == name for index in table.global_indexes):
         raise validation("Strongly consistent read is not supported on Global Secondary Indexes")
-    compiled = Compiled(Template(projection=projection), [])
+    compiled = Compiled(projection=projection)
     return read_target(table, {"IndexName": name}, compiled, context.catalog.topology)
 
 
@@ -183,7 +183,7 @@ def _reaches_beyond(span: QueryRange, row: bytes) -> bool:
 
 def _bounds(read: _Read, key_condition: tree.Condition) -> Span:
     """The row keys of a key condition. Raises ValidationException for values that cannot be keys."""
-    return read.target.bounds(Compiled(Template(key_condition=key_condition), read.values))
+    return read.target.bounds(Compiled(key_condition=key_condition, values=read.values))
 
 
 def _query(read: _Read, start: bytes, end: bytes, after: bytes) -> storage_pb2.Query:

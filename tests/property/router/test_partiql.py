@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from tests.support.fakes.router import table
 from tests.support.samples.value_strategies import written_values
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.expressions.compile import Compiled, Template
+from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import KeySchema
@@ -146,7 +146,7 @@ def test_spans_hold_each_matching_row_once(where):
     slots, condition = parsed.fill([_ITEMS[0]["pk"]]), parsed.statement.where
 
     def bounds(key_condition):
-        return ReadTarget(stored, stored).bounds(Compiled(Template(key_condition=key_condition), slots))
+        return ReadTarget(stored, stored).bounds(Compiled(key_condition=key_condition, values=slots))
 
     spans = Spans(condition.left, stored.keys, bounds).matching(condition.right)
     assert spans == sorted(spans)

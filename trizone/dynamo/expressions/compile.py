@@ -11,6 +11,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, TypeAlias
 
+import msgspec
+
 from trizone.dynamo.errors import ApiError, request_validation
 from trizone.dynamo.expressions import types
 from trizone.dynamo.expressions.key_condition import check_key_condition
@@ -63,126 +65,45 @@ placeholders.
 _Checks: TypeAlias = tuple[tuple[str, types.Check], ...]
 
 
-class Template:
-    """The cacheable part of a request's expressions: trees, encoded trees, and the checks for the values."""
+class Compiled(msgspec.Struct, kw_only=True, eq=False):
+    """The compiled expressions of one request: resolved trees, and the canonical attribute values in slot order.
 
-    __slots__ = (
-        "checks",
-        "condition",
-        "encoded_condition",
-        "encoded_filter",
-        "encoded_projection",
-        "encoded_update",
-        "filter",
-        "filter_attributes",
-        "key_condition",
-        "legacy_filter",
-        "nested_attributes",
-        "projection",
-        "update",
-        "update_size",
-    )
-
-    def __init__(
-        self,
-        *,
-        update: Update | None = None,
-        condition: Condition | None = None,
-        key_condition: Condition | None = None,
-        filter: Condition | None = None,  # noqa: A002
-        projection: Projection | None = None,
-        checks: _Checks = (),
-        filter_attributes: frozenset[str] = frozenset(),
-        nested_attributes: frozenset[str] = frozenset(),
-        legacy_filter: bool = False,
-        update_size: UpdateSize | None = None,
-    ) -> None:
-        self.update_size = update_size
-        self.update = update
-        self.condition = condition
-        self.key_condition = key_condition
-        self.filter = filter
-        self.projection = projection
-        self.checks = checks
-        self.filter_attributes = filter_attributes
-        self.nested_attributes = nested_attributes
-        self.legacy_filter = legacy_filter
-        self.encoded_update = b"" if update is None else encode(update)
-        self.encoded_condition = b"" if condition is None else encode(condition)
-        self.encoded_filter = b"" if filter is None else encode(filter)
-        self.encoded_projection = b"" if projection is None else encode(projection)
-
-
-class Compiled:
-    """The compiled expressions of one request.
-
-    `condition`, `filter`, `key_condition`, `update` and `projection` are resolved trees, or None; `encoded_…` the same
-    as bytes for the storage node, empty for None; `values` the canonical attribute values in slot order. A
-    SearchConditionExpression is the `key_condition`.
+    A template is a cached one without values. Each request gets a copy of it, which shares the trees. Callers must
+    not change one.
     """
 
-    __slots__ = ("_template", "values")
+    values: list[AttributeValue] = []
+    update: Update | None = None
+    condition: Condition | None = None
+    key_condition: Condition | None = None
+    """This may also be a SearchConditionExpression."""
+    filter: Condition | None = None
+    projection: Projection | None = None
+    checks: _Checks = ()
+    """What each request's values must pass."""
+    filter_attributes: frozenset[str] = frozenset()
+    """The attributes that the filter's paths begin with."""
+    nested_attributes: frozenset[str] = frozenset()
+    """The top-level attributes of all nested paths in the expressions."""
+    legacy_filter: bool = False
+    """Whether the filter is a QueryFilter or ScanFilter."""
+    size_of_update: UpdateSize | None = None
+    # The trees as bytes for the storage node, empty for None. The constructor sets them.
+    encoded_update: bytes = b""
+    encoded_condition: bytes = b""
+    encoded_filter: bytes = b""
+    encoded_projection: bytes = b""
 
-    def __init__(self, template: Template, values: list[AttributeValue]) -> None:
-        self._template = template
-        self.values = values
-
-    @property
-    def condition(self) -> Condition | None:
-        return self._template.condition
-
-    @property
-    def filter(self) -> Condition | None:
-        return self._template.filter
-
-    @property
-    def key_condition(self) -> Condition | None:
-        return self._template.key_condition
-
-    @property
-    def update(self) -> Update | None:
-        return self._template.update
+    def __post_init__(self) -> None:
+        self.encoded_update = b"" if self.update is None else encode(self.update)
+        self.encoded_condition = b"" if self.condition is None else encode(self.condition)
+        self.encoded_filter = b"" if self.filter is None else encode(self.filter)
+        self.encoded_projection = b"" if self.projection is None else encode(self.projection)
 
     @property
     def update_size(self) -> int:
         """Bytes of the UpdateExpression with its values; 0 if there is none."""
-        size = self._template.update_size
-        return 0 if size is None else size.with_values(self.values)
-
-    @property
-    def projection(self) -> Projection | None:
-        return self._template.projection
-
-    @property
-    def filter_attributes(self) -> frozenset[str]:
-        """The attributes that the filter's paths begin with."""
-        return self._template.filter_attributes
-
-    @property
-    def nested_attributes(self) -> frozenset[str]:
-        """The top-level attributes of all nested paths in the expressions."""
-        return self._template.nested_attributes
-
-    @property
-    def legacy_filter(self) -> bool:
-        """Whether the filter is a QueryFilter or ScanFilter."""
-        return self._template.legacy_filter
-
-    @property
-    def encoded_condition(self) -> bytes:
-        return self._template.encoded_condition
-
-    @property
-    def encoded_filter(self) -> bytes:
-        return self._template.encoded_filter
-
-    @property
-    def encoded_update(self) -> bytes:
-        return self._template.encoded_update
-
-    @property
-    def encoded_projection(self) -> bytes:
-        return self._template.encoded_projection
+        return 0 if self.size_of_update is None else self.size_of_update.with_values(self.values)
 
 
 def compile_expressions(
@@ -217,7 +138,10 @@ def compile_expressions(
         template = _new_template(key, slots)
     if template.checks:
         _check_values(template.checks, slots)
-    return Compiled(template, slots)
+    # This does not encode the trees again, as `structs.replace` would, and takes half the time of `copy.copy`.
+    compiled: Compiled = template.__copy__()  # type: ignore[attr-defined]
+    compiled.values = slots
+    return compiled
 
 
 class _RejectedError(Exception):
@@ -229,10 +153,10 @@ class _RejectedError(Exception):
         self.checks = checks
 
 
-_templates: dict[_Key, Template] = {}
+_templates: dict[_Key, Compiled] = {}
 
 
-def _new_template(key: _Key, slots: list[AttributeValue]) -> Template:
+def _new_template(key: _Key, slots: list[AttributeValue]) -> Compiled:
     texts, names, value_names = key[0], key[1] or (), key[2] or ()
     try:
         template = _template(texts, names, value_names)
@@ -250,7 +174,7 @@ def _new_template(key: _Key, slots: list[AttributeValue]) -> Template:
     return template
 
 
-def _template(texts: _Texts, names: tuple[tuple[str, str], ...], value_names: tuple[str, ...]) -> Template:
+def _template(texts: _Texts, names: tuple[tuple[str, str], ...], value_names: tuple[str, ...]) -> Compiled:
     resolver = Resolver(dict(names), {name: slot for slot, name in enumerate(value_names)})
     checks: list[tuple[str, types.Check]] = []
     trees: list[Any] = []
@@ -271,9 +195,9 @@ def _template(texts: _Texts, names: tuple[tuple[str, str], ...], value_names: tu
     _check_used("ExpressionAttributeNames", [name for name, _ in names], resolver.used_names, checks)
     _check_used("ExpressionAttributeValues", value_names, resolver.used_values, checks)
     update, condition, filter_, key_condition, search_condition, projection = trees
-    return Template(
+    return Compiled(
         update=update,
-        update_size=None if update is None else UpdateSize(update),
+        size_of_update=None if update is None else UpdateSize(update),
         condition=condition,
         key_condition=key_condition or search_condition,
         filter=filter_,

@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from trizone.dynamo.errors import ApiError, request_validation
 from trizone.dynamo.expressions import tree
-from trizone.dynamo.expressions.compile import Compiled, Template
+from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.projection import paths_of
 from trizone.dynamo.expressions.types import ADDABLE, SETS, type_of
 from trizone.dynamo.values import AttributeValue, canonical_value, check_attribute_name, compare
@@ -61,7 +61,7 @@ def compile_legacy(
     _check_conditional_operator(conditional_operator, expected, filter)
     slots = ValueSlots()
     join = tree.Or if conditional_operator == "OR" else tree.And
-    template = Template(
+    return Compiled(
         update=None if attribute_updates is None else _update(attribute_updates, slots),
         condition=_joined(join, [_expected(name, each, slots) for name, each in (expected or {}).items()]),
         key_condition=compile_key_conditions(key_conditions or {}, slots),
@@ -69,8 +69,8 @@ def compile_legacy(
         projection=None if attributes_to_get is None else _projection(attributes_to_get),
         filter_attributes=frozenset(filter or ()),
         legacy_filter=True,
+        values=slots.values,
     )
-    return Compiled(template, slots.values)
 
 
 class ValueSlots:

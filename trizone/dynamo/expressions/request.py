@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from trizone.dynamo.errors import request_validation
-from trizone.dynamo.expressions.compile import Compiled, Template, compile_expressions
+from trizone.dynamo.expressions.compile import Compiled, compile_expressions
 from trizone.dynamo.expressions.legacy import ValueSlots, compile_key_conditions, compile_legacy
 
 
@@ -49,7 +49,7 @@ def compile_request(operation: str, parameters: Mapping[str, Any]) -> Compiled:
     as decoded from JSON, of the right JSON types already. Raises a ValidationException with DynamoDB's text.
     """
     if _ALL.isdisjoint(parameters):
-        return Compiled(_NOTHING, [])
+        return _NOTHING
     known = _OPERATIONS[operation]
     used = [name for name in known.expressions if parameters.get(name) is not None]
     legacy = [] if _LEGACY.isdisjoint(parameters) else [n for n in known.legacy if parameters.get(n) is not None]
@@ -57,7 +57,7 @@ def compile_request(operation: str, parameters: Mapping[str, Any]) -> Compiled:
         check_together(used, legacy)
     _check_placeholders(known, used, parameters)
     if not used:
-        return _compile_legacy(parameters) if legacy else Compiled(_NOTHING, [])
+        return _compile_legacy(parameters) if legacy else _NOTHING
     compiled = compile_expressions(
         condition=parameters.get("ConditionExpression"),
         filter=parameters.get("FilterExpression"),
@@ -71,7 +71,7 @@ def compile_request(operation: str, parameters: Mapping[str, Any]) -> Compiled:
     return _with_key_conditions(compiled, parameters["KeyConditions"]) if legacy else compiled
 
 
-_NOTHING = Template()
+_NOTHING = Compiled()
 
 
 def check_together(used: list[str], legacy: list[str]) -> None:
@@ -111,11 +111,11 @@ def _compile_legacy(parameters: Mapping[str, Any]) -> Compiled:
 
 def _with_key_conditions(compiled: Compiled, conditions: Mapping[str, Any]) -> Compiled:
     slots = ValueSlots(compiled.values)
-    template = Template(
+    return Compiled(
         filter=compiled.filter,
         projection=compiled.projection,
         key_condition=compile_key_conditions(conditions, slots),
         filter_attributes=compiled.filter_attributes,
         nested_attributes=compiled.nested_attributes,
+        values=slots.values,
     )
-    return Compiled(template, slots.values)
