@@ -144,25 +144,17 @@ def compile_expressions(
     return compiled
 
 
-class _RejectedError(Exception):
-    """The expressions are invalid for any values. `checks` are the value checks whose errors take precedence."""
-
-    def __init__(self, error: ApiError, checks: _Checks) -> None:
-        super().__init__(error)
-        self.error = error
-        self.checks = checks
-
-
 _templates: dict[_Key, Compiled] = {}
 
 
 def _new_template(key: _Key, slots: list[AttributeValue]) -> Compiled:
     texts, names, value_names = key[0], key[1] or (), key[2] or ()
+    checks: list[tuple[str, types.Check]] = []
     try:
-        template = _template(texts, names, value_names)
-    except _RejectedError as rejected:
-        _check_values(rejected.checks, slots)
-        raise rejected.error from None
+        template = _template(texts, names, value_names, checks)
+    except ApiError:
+        _check_values(tuple(checks), slots)  # a fault in a value that comes earlier in the text takes precedence
+        raise
     if (
         len(names) + len(value_names) <= CACHED_NAMES_MAX
         and sum(len(name) for _, name in names) <= CACHED_NAMES_SIZE_MAX
@@ -174,26 +166,28 @@ def _new_template(key: _Key, slots: list[AttributeValue]) -> Compiled:
     return template
 
 
-def _template(texts: _Texts, names: tuple[tuple[str, str], ...], value_names: tuple[str, ...]) -> Compiled:
+def _template(
+    texts: _Texts,
+    names: tuple[tuple[str, str], ...],
+    value_names: tuple[str, ...],
+    checks: list[tuple[str, types.Check]],
+) -> Compiled:
+    """Compile the expressions. The checks for their values are added to `checks`, even if this raises."""
     resolver = Resolver(dict(names), {name: slot for slot, name in enumerate(value_names)})
-    checks: list[tuple[str, types.Check]] = []
     trees: list[Any] = []
     attributes: dict[str, frozenset[str]] = {}
     for (label, parse, check, resolve), text in zip(_KINDS, texts, strict=True):
         try:
             trees.append(None if text is None else _resolved(label, text, parse, check, resolve, resolver))
-        except ApiError as error:
+        except MalformedError as error:
+            raise request_validation(f"Invalid {label}: {error}") from None
+        finally:
             checks += [(label, each) for each in resolver.checks]
-            raise _RejectedError(error, tuple(checks)) from None
-        except MalformedError as malformed:
-            checks += [(label, each) for each in resolver.checks]
-            raise _RejectedError(request_validation(f"Invalid {label}: {malformed}"), tuple(checks)) from None
-        checks += [(label, each) for each in resolver.checks]
         attributes[label] = frozenset(resolver.attributes)
         resolver.checks.clear()
         resolver.attributes.clear()
-    _check_used("ExpressionAttributeNames", [name for name, _ in names], resolver.used_names, checks)
-    _check_used("ExpressionAttributeValues", value_names, resolver.used_values, checks)
+    _check_used("ExpressionAttributeNames", [name for name, _ in names], resolver.used_names)
+    _check_used("ExpressionAttributeValues", value_names, resolver.used_values)
     update, condition, filter_, key_condition, search_condition, projection = trees
     return Compiled(
         update=update,
@@ -226,13 +220,9 @@ def _resolved(label: str, text: str, parse: Any, check: Any, resolve: Any, resol
     return tree
 
 
-def _check_used(parameter: str, defined: Any, used: set[str], checks: list[tuple[str, types.Check]]) -> None:
-    unused = [name for name in defined if name not in used]
-    if unused:
-        error = request_validation(
-            f"Value provided in {parameter} unused in expressions: keys: {{{', '.join(unused)}}}"
-        )
-        raise _RejectedError(error, tuple(checks))
+def _check_used(parameter: str, defined: Any, used: set[str]) -> None:
+    if unused := [name for name in defined if name not in used]:
+        raise request_validation(f"Value provided in {parameter} unused in expressions: keys: {{{', '.join(unused)}}}")
 
 
 def _check_values(checks: _Checks, values: list[AttributeValue]) -> None:
