@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-_ROLES: Final = {"PartitionKey": "HASH", "SortKey": "RANGE"}
+from trizone.dynamo.definition.members import attribute_definitions, key_schema
+from trizone.dynamo.table import KeySchema
+
 _DEFAULT_UNITS: Final = {"ReadCapacityUnits": 5, "WriteCapacityUnits": 5}
 
 
@@ -39,22 +41,22 @@ def _request(table: dict[str, Any]) -> dict[str, Any]:
             | ({"ProvisionedThroughput": _units(index) or units} if member.startswith("Global") else {})
             for index in table.get(member) or ()
         ]
-    return request | {"AttributeDefinitions": [{"AttributeName": n, "AttributeType": t} for n, t in types.items()]}
+    return request | {"AttributeDefinitions": attribute_definitions(types)}
 
 
 def _key_schema(owner: dict[str, Any], types: dict[str, str]) -> list[dict[str, str]]:
     """Adds the attributes to `types`. An index's key may have several."""
-    schema = []
-    for member, role in _ROLES.items():
+    names: dict[str, list[str]] = {"PartitionKey": [], "SortKey": []}
+    for member, found in names.items():
         given = owner["KeyAttributes"].get(member) or owner["KeyAttributes"].get(f"{member}s") or []
         for key in given if isinstance(given, list) else [given]:
             if name := key.get("AttributeName"):
                 if types.setdefault(name, key["AttributeType"]) != key["AttributeType"]:
                     raise ValueError(f"the key {name!r} has two types")
-                schema.append({"AttributeName": name, "KeyType": role})
-    if not schema or schema[0]["KeyType"] != "HASH":
+                found.append(name)
+    if not names["PartitionKey"]:
         raise KeyError("PartitionKey")
-    return schema
+    return key_schema(KeySchema(tuple(names["PartitionKey"]), tuple(names["SortKey"])))
 
 
 def _projection(index: dict[str, Any]) -> dict[str, Any]:
