@@ -11,7 +11,8 @@ from trizone.console.model.actions import ApiAction, Json
 from trizone.console.model.forms import whole_number
 from trizone.console.model.values import parse_value, parse_vector
 from trizone.dynamo.definition.spec import TableSpec
-from trizone.dynamo.values import AttributeValue, Item
+from trizone.dynamo.expressions.placeholders import Placeholders
+from trizone.dynamo.values import Item
 from trizone.local.terminal import counted
 
 KEY_OPERATORS: Final = {
@@ -50,16 +51,7 @@ class Criterion:
         return [self.value, self.upper][: OPERATORS[self.operator].count("{}") - 1]
 
 
-class _Aliases:
-    def __init__(self) -> None:
-        self._names: dict[str, str] = {}
-        self._values: Item = {}
-
-    def fill(self, template: str, name: str, *values: AttributeValue) -> str:
-        added = {f":v{number}": value for number, value in enumerate(values, len(self._values))}
-        self._values |= added
-        return template.format(self._names.setdefault(name, f"#n{len(self._names)}"), *added)
-
+class _Aliases(Placeholders):
     def matching(self, criteria: Sequence[Criterion]) -> str:
         return " AND ".join(
             self.fill(OPERATORS[each.operator], each.name, *(parse_value(each.kind, text) for text in each.operands))
@@ -69,11 +61,6 @@ class _Aliases:
     def unchanged(self, old: Item, added: Sequence[str] = ()) -> str:
         equal = [self.fill(OPERATORS["="], name, value) for name, value in old.items()]
         return " AND ".join(equal + [self.fill(OPERATORS["does not exist"], name) for name in added])
-
-    def members(self, **expressions: str) -> Json:
-        names = {alias: name for name, alias in self._names.items()}
-        members = {**expressions, "ExpressionAttributeNames": names, "ExpressionAttributeValues": self._values}
-        return {name: value for name, value in members.items() if value}
 
 
 def search(
@@ -89,7 +76,7 @@ def search(
         raise ValueError("Descending order needs a value for the partition key")
     aliases = _Aliases()
     request: Json = {"TableName": table.name} | ({"IndexName": index} if index else {})
-    request |= aliases.members(
+    request |= aliases.request(
         KeyConditionExpression=aliases.matching(keys), FilterExpression=aliases.matching(filters)
     )
     if table.indexes.get(index) not in table.global_indexes:
@@ -109,7 +96,7 @@ def search_vectors(table: TableSpec, index: str, vector: str, top: str, values: 
     schema, aliases = table.search_schema(index), _Aliases()
     criteria = [Criterion(name, kind, value=values[name]) for name, kind in schema.items() if values.get(name)]
     request = {"TableName": table.name, "IndexName": index, "TopK": whole_number("Results", top, RESULTS_MAX)}
-    condition = aliases.members(SearchConditionExpression=aliases.matching(criteria))
+    condition = aliases.request(SearchConditionExpression=aliases.matching(criteria))
     return ApiAction("SearchVectors", request | condition | {"SearchVector": numbers})
 
 
@@ -126,7 +113,7 @@ def vector_text(table: TableSpec, index: str, item: Item | None) -> str:
 def scan_keys(table: TableSpec) -> ApiAction:
     """Reads the keys of all items."""
     aliases = _Aliases()
-    members = aliases.members(ProjectionExpression=", ".join(aliases.fill("{}", name) for name in table.key()))
+    members = aliases.request(ProjectionExpression=", ".join(aliases.fill("{}", name) for name in table.key()))
     return ApiAction("Scan", {"TableName": table.name, "ConsistentRead": True} | members)
 
 
@@ -161,7 +148,7 @@ def create_item(table: TableSpec, item: Item) -> ApiAction:
     aliases = _Aliases()
     condition = aliases.unchanged({}, list(key_of(table, item))[:1])
     return ApiAction(
-        "PutItem", {"TableName": table.name, "Item": item} | aliases.members(ConditionExpression=condition)
+        "PutItem", {"TableName": table.name, "Item": item} | aliases.request(ConditionExpression=condition)
     )
 
 
@@ -177,19 +164,15 @@ def update_item(table: TableSpec, old: Item, new: Item) -> ApiAction:
         updates |= {name: {"Action": "DELETE"} for name in removed}
         return ApiAction("UpdateItem", request | {"AttributeUpdates": updates} | _expected(old, added))
     aliases = _Aliases()
-    clauses = {
-        "SET": [aliases.fill("{} = {}", name, value) for name, value in changed.items()],
-        "REMOVE": [aliases.fill("{}", name) for name in removed],
-    }
-    update = " ".join(f"{word} {', '.join(parts)}" for word, parts in clauses.items() if parts)
-    members = aliases.members(UpdateExpression=update, ConditionExpression=aliases.unchanged(old, added))
+    update = aliases.update(changed, removed)
+    members = aliases.request(UpdateExpression=update, ConditionExpression=aliases.unchanged(old, added))
     return ApiAction("UpdateItem", request | members)
 
 
 def delete_item(table: TableSpec, old: Item) -> ApiAction:
     """Fails if one of the item's attributes has changed."""
     aliases, wide = _Aliases(), len(old) > EXPRESSION_ATTRIBUTES_MAX
-    condition = _expected(old, ()) if wide else aliases.members(ConditionExpression=aliases.unchanged(old))
+    condition = _expected(old, ()) if wide else aliases.request(ConditionExpression=aliases.unchanged(old))
     return ApiAction("DeleteItem", {"TableName": table.name, "Key": key_of(table, old)} | condition)
 
 
