@@ -14,7 +14,7 @@ from trizone.client.mappings import MappingClient
 from trizone.client.replicators import links_through
 from trizone.client.router_client import RouterClient
 from trizone.client.target import Endpoint
-from trizone.cluster.monitoring import hot_keys, request_feed
+from trizone.cluster.monitoring import request_feed
 from trizone.console.model.actions import ApiAction, ClientOptions, Json
 from trizone.console.model.table_view import TableDetails, with_regions
 from trizone.console.monitor import ClusterMonitor
@@ -81,10 +81,6 @@ class ConsoleSession:
             recovery=recovery.get("PointInTimeRecoveryStatus") == "ENABLED",
         )
         return TableDetails(definition, described, ttl, recovery, self._journal(name) if definition.is_strong else "")
-
-    def hot_keys(self, name: str) -> list[hot_keys.HotKeys]:
-        """Of the table and its global indexes. Raises ClientError."""
-        return self.router.hot_keys(name)
 
     def requests(self, cursors: str) -> request_feed.FeedPage:
         """The requests that a router has answered since. Raises ClientError."""

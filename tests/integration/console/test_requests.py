@@ -122,7 +122,7 @@ def test_used_and_throttled_capacity_are_reported():
         def is_reported():
             with contextlib.suppress(ApiError):
                 session.send(ApiAction("PutItem", {"TableName": "small", "Item": key("a")}))
-            (hot,) = session.hot_keys("small")
+            (hot,) = session.router.hot_keys("small")
             return hot.consumed and hot.consumed[-1][0] == 0 < hot.consumed[-1][1] < hot.refused[-1][1]
 
         assert eventually(is_reported, 60)

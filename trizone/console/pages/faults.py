@@ -18,6 +18,7 @@ from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.grid import CellGrid
 from trizone.console.pages.widgets import (
     ActionButton,
+    PauseButton,
     ProblemLine,
     box,
     card,
@@ -107,12 +108,11 @@ class _FaultList:
 class _RequestList:
     def __init__(self, session: ConsoleSession) -> None:
         self._tail = RequestTail(session.requests)
-        self._paused = False
         with card("Live requests"):
             with box("line"):
                 self._table = text_field("Only this table").on_value_change(self._filter)
                 self._errors = ui.checkbox("Only errors").props("dense").on_value_change(self._filter)
-                self._pause = ActionButton("Pause", self._switch_pause, "push")
+                self._pause = PauseButton("push")
             self._grid = CellGrid(
                 ("Time (UTC)", "Operation", "Table", "Status", "Error"),
                 "Requests appear here while this page is visible.",
@@ -126,7 +126,7 @@ class _RequestList:
         self._filter()
 
     def read(self) -> list[RequestRecord]:
-        if not self._paused:
+        if not self._pause.is_paused:
             self._tail.poll(self._table.value.strip(), errors=bool(self._errors.value))
         return self._tail.records
 
@@ -139,7 +139,3 @@ class _RequestList:
         options = [f"--table={table}"] if (table := self._table.value.strip()) else []
         self._code.show_command("requests", *options, *(["--errors"] if self._errors.value else []))
         self.show(self._tail.records)
-
-    def _switch_pause(self) -> None:
-        self._paused = not self._paused
-        self._pause.text = "Resume" if self._paused else "Pause"

@@ -144,6 +144,18 @@ class ActionButton(TextElement):
                 self.allow(self._allowed)
 
 
+class PauseButton(ActionButton):
+    """Switches `is_paused`, which a live list checks before it reads more."""
+
+    def __init__(self, classes: str = "") -> None:
+        super().__init__("Pause", self._switch, classes)
+        self.is_paused = False
+
+    def _switch(self) -> None:
+        self.is_paused = not self.is_paused
+        self.text = "Resume" if self.is_paused else "Pause"
+
+
 class ModeSwitch:
     """Buttons of which one is pressed. `on_choice` calls `select` to accept a choice."""
 

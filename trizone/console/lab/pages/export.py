@@ -93,8 +93,7 @@ def create_table(session: ConsoleSession, client: RouterClient, document: Json, 
     limit = threading.Timer(SAMPLE_S, client.close, [f"It took over {SAMPLE_S} s; see whether the table is throttled."])
     limit.start()
     try:
-        while client.call("DescribeTable", TableName=name)["Table"]["TableStatus"] == "CREATING":
-            client.pause(0.05)
+        client.wait_until_created(name)
         store_sample(client, sample)
     except ApiError as error:
         raise ValueError(f"{name} was created, but not all of its items were stored: {error.message}") from None

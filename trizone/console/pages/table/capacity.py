@@ -65,7 +65,7 @@ class _CapacityTab:
 
     def _read(self) -> tuple[TableThrottling, list[HotKeys]]:
         session = self._header.session
-        return session.monitor.throttling(self._name), session.hot_keys(self._name)
+        return session.monitor.throttling(self._name), session.router.hot_keys(self._name)
 
     def _show(self, found: tuple[TableThrottling, list[HotKeys]]) -> None:
         self._throttling = throttling = found[0]

@@ -12,7 +12,7 @@ from trizone.console.model.table_view import TableDetails
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.grid import CellGrid
 from trizone.console.pages.table.header import TableHeader
-from trizone.console.pages.widgets import ActionButton, box, show_document, text
+from trizone.console.pages.widgets import PauseButton, box, show_document, text
 
 POLL_S: Final = 0.5
 
@@ -28,14 +28,13 @@ class _RecordList:
         self._session = header.session
         self._arn = ""
         self._tail: StreamTail | None = None
-        self._paused = False
         self._shown: list[Json] = []
         with box("card"):
             with box("line"):
                 text("Records", tag="h2")
                 self._note = text(classes="muted small")
                 with box("line push"):
-                    self._pause = ActionButton("Pause", self._switch_pause)
+                    self._pause = PauseButton()
                     header.form_button(forms.switch_stream)
             self._grid = CellGrid(
                 ("Key", "Event", "Change", "Time"), "No records yet.", row_of=record_row, on_pick=self._open
@@ -53,7 +52,7 @@ class _RecordList:
     def read(self) -> list[Json]:
         if (tail := self._tail) is None:
             return []
-        if not self._paused:
+        if not self._pause.is_paused:
             tail.poll()
         return tail.records
 
@@ -64,10 +63,6 @@ class _RecordList:
             self._note.text = "The stream is off."
         else:
             self._note.text = "Newest first." + (" Some were skipped to keep up." if self._tail.skipped else "")
-
-    def _switch_pause(self) -> None:
-        self._paused = not self._paused
-        self._pause.text = "Resume" if self._paused else "Pause"
 
     def _open(self, event_id: str) -> None:
         for record in (each for each in self._shown if each["eventID"] == event_id):
