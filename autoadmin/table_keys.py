@@ -29,7 +29,6 @@ from trizone.dynamo.table import DataKey, KeyRefusal, Table, TableKeys
 ROUND_S: Final = 1.0
 TABLES_PER_ROUND: Final = 16
 """How many existing tables get keys at a time. Each then rewrites its stores."""
-_WAITING: Final = "Encryption waits for these storage nodes to run with the setting of the key service"
 _UNREADABLE: Final = "Until it answers, tables cannot be read on the storage nodes that have started without it."
 
 _log = logging.getLogger(__name__)
@@ -54,7 +53,7 @@ class TableKeyControl:
     ) -> None:
         self._control, self._adoption, self._ring = control, adoption, ring
         self._settings, self._clock, self._random = settings, clock, random
-        self._failure = ""
+        self._failure, self._awaits_nodes = "", False
         self._retry_at: dict[int, float] = {}
         self._probe_failure, self._probe_at = "", 0.0
 
@@ -187,10 +186,10 @@ class TableKeyControl:
         due = [each for each in _owners(self._control.topology) if _needs_keys(each)]
         self._retry_at = {each.id: self._retry_at.get(each.id, now) for each in due}
         if due and (names := self._awaited_nodes(among=self._control.topology.nodes)):
-            self._failure = _waiting_for(names)
+            self._failure, self._awaits_nodes = _waiting_for(names), True
             return []
-        if not due or self._failure.startswith(_WAITING):
-            self._failure = ""
+        if not due or self._awaits_nodes:
+            self._failure, self._awaits_nodes = "", False
         ready = sorted((each for each in due if self._retry_at[each.id] <= now), key=lambda t: self._retry_at[t.id])
         for table in ready[:TABLES_PER_ROUND]:
             try:
@@ -273,7 +272,7 @@ def _needs_keys(table: Table) -> bool:
 
 
 def _waiting_for(nodes: list[str]) -> str:
-    return f"{_WAITING}: {', '.join(nodes)}."
+    return f"Encryption waits for these storage nodes to run with the setting of the key service: {', '.join(nodes)}."
 
 
 def _account(arn: str) -> str:

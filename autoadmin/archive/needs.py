@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
 from trizone.autoadmin.catalog.record_changes import with_records
+from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.manifest import FOREVER, Period, TableManifest
 from trizone.cluster.archive.names import backup_name
 from trizone.cluster.archive.records import (
@@ -47,7 +48,7 @@ class Needs:
     """What the table's manifest must keep for backups and jobs."""
     is_read: bool = False
     suspects: dict[str, str] = field(default_factory=dict)
-    """The objects that jobs have found damaged."""
+    """By the id of a job that found an object damaged: a text that contains the object's name."""
     follows: bool = False
     """Whether the archive needs the table's changes."""
 
@@ -77,7 +78,8 @@ def needs_of(topology: Topology) -> dict[int, Needs]:
         needs[record.table.id] = Needs(record.table.recovery_days, follows=True)
     _add_backups(needs, topology, root)
     for key, job in JOBS.all(topology.records).items():
-        suspect = job.damaged_object if job.state == "FAILED" else ""
+        is_damage = job.state == "FAILED" and job.failure_code == ArchiveDamagedError.code
+        suspect = (job.damaged_object or job.note) if is_damage else ""  # release 0.3.0 names it only in the note
         source = job.details(ReadingJob).archived if job.running or suspect else None
         if source is not None and source.root == root.name and job.running:
             needs[source.table].periods += [] if source.backup else [source.period]

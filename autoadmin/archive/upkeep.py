@@ -107,9 +107,9 @@ class Upkeep:
     async def _examine(self, suspects: dict[str, str]) -> None:
         """Check the objects that jobs have failed on. The job's router may have had another archive."""
         self._examined &= suspects.keys()
-        for job, name in suspects.items():
+        for job, named in suspects.items():
             if job not in self._examined:
-                for run in [run for run in await self._all_runs(with_backups=True) if run.name == name]:
+                for run in [run for run in await self._all_runs(with_backups=True) if run.name in named]:
                     await self._verify(run)
                 self._examined.add(job)
                 self._sweeper.soon()

@@ -1,7 +1,7 @@
 """The errors that a client sees: one type, and one factory per DynamoDB error.
 
-Older versions recognise the messages of `corrupt`, `reply_trimmed` and `may_repeat` by their text. So these must stay
-as they are while a cluster can contain release 0.3.0.
+Older versions recognise the messages of `corrupt`, `reply_trimmed`, `may_repeat` and `not_upgraded` by their text.
+So these must stay as they are while a cluster can contain release 0.3.0.
 
 A failed condition inside the store is a value, not an exception; it becomes an `ApiError` only where the answer is
 made.

@@ -23,6 +23,7 @@ from trizone.cluster.archive.records import BACKUPS, ArchivedPeriod
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.objects.store import StoreUnavailableError
 from trizone.router.backups import restore_job
+from trizone.router.jobs import runner
 
 
 def flipped(data, at=0.5):
@@ -141,13 +142,16 @@ def damage_first_run(objects):
     return key.rpartition("/")[2]
 
 
-@pytest.mark.parametrize("finder", ["restore", "backup"])
-def test_damage_to_a_shared_snapshot_is_reported_and_spares_the_next_backup(finder):
+@pytest.mark.parametrize("finder", ["restore", "restore on a released router", "backup"])
+def test_damage_to_a_shared_snapshot_is_reported_and_spares_the_next_backup(finder, monkeypatch):
+    if finder == "restore on a released router":  # it leaves the job's damaged_object empty
+        monkeypatch.setattr(runner, "ArchiveDamagedError", ())
+
     async def story(copy, objects):
         await copy.note_moment()
         await copy.back_up()
         name = damage_first_run(objects)
-        if finder == "restore":
+        if finder != "backup":
             assert name in await restored(copy, *copy.backups.values())
             await copy.until(lambda: name in problems(copy), "report the damage")
             await copy.note_moment()

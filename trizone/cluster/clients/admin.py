@@ -17,6 +17,7 @@ from trizone.cluster.features import check_level
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.wire import admin_pb2, admission_pb2, common_pb2
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.reasons import reason_of
 
 ELECTION_POLL_INTERVAL_S = 0.2
 """Seconds between two rounds of the members while none of them leads."""
@@ -198,4 +199,5 @@ def raise_for_error(
     if reply.error_type == Conflict.TYPE:
         raise Conflict(reply.error_message)
     if reply.error_type:
-        raise ApiError(reply.error_type, reply.error_message, status=_HTTP_STATUS_BY_ERROR.get(reply.error_type, 400))
+        kind, message = reply.error_type, reply.error_message
+        raise ApiError(kind, message, status=_HTTP_STATUS_BY_ERROR.get(kind, 400), reason=reason_of("", kind, message))

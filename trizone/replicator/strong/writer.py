@@ -306,4 +306,6 @@ def _evaluation_failure(result: storage_pb2.Reply | ApiError) -> storage_pb2.Act
     """Return the result of a write whose evaluation failed. An evaluation stores nothing, so its outcome is known."""
     if not isinstance(result, ApiError):
         return storage_pb2.ActionResult(failure=result.failure)
-    return failed_action(ApiError(result.type, result.message.removesuffix(OUTCOME_UNKNOWN).rstrip()))
+    return failed_action(
+        ApiError(result.type, result.message.removesuffix(OUTCOME_UNKNOWN).rstrip(), reason=result.reason)
+    )
