@@ -217,11 +217,9 @@ class AutoAdmin:
 
     async def _leads(self) -> bool:
         """Whether this member leads; waits a little while that is not decided."""
-        try:
+        with suppress(TimeoutError):
             async with asyncio.timeout(DECIDE_SECONDS):
                 await self._until(lambda: self.serving or bool(self._member.leader_address))
-        except TimeoutError:
-            pass
         return self.serving
 
     def _elsewhere(self) -> common_pb2.CatalogUpdate:

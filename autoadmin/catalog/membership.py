@@ -14,10 +14,9 @@ from trizone.autoadmin.catalog.actions import (
     Step,
     TakeVersion,
 )
-from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
 from trizone.cluster.catalog.record_map import where
 from trizone.cluster.catalog.topology import (
-    CatalogUpdate,
     DropOrder,
     MembershipChange,
     NodePlace,
@@ -49,7 +48,9 @@ def with_steps(catalog: Catalog, steps: Iterable[Step]) -> CatalogChange | None:
     )
     if not records:
         return None
-    return CatalogChange(_update(topology, partitions=records), replace(catalog.counters, replica=next_replica))
+    return CatalogChange(
+        next_change(catalog, partitions=records).update, replace(catalog.counters, replica=next_replica)
+    )
 
 
 def _added(partition: Partition, step: AddReplica, node: NodePlace, replica: int) -> Partition:
@@ -125,7 +126,7 @@ def with_draining(catalog: Catalog, node: int, *, draining: bool) -> CatalogChan
     if place.draining == draining:
         return None
     record = replace(place, draining=draining, version=topology.version + 1)
-    return CatalogChange(_update(topology, nodes=(record,)), catalog.counters)
+    return next_change(catalog, nodes=(record,))
 
 
 def without_nodes(catalog: Catalog, nodes: Collection[int]) -> CatalogChange | None:
@@ -145,8 +146,7 @@ def without_nodes(catalog: Catalog, nodes: Collection[int]) -> CatalogChange | N
         elif after != partition:
             shorter.append(replace(after, version=version))
     records = tuple(replace(node, removed=True, version=version) for node in gone)
-    update = _update(topology, partitions=tuple(shorter), removed_partitions=tuple(done), nodes=records)
-    return CatalogChange(update, catalog.counters)
+    return next_change(catalog, partitions=tuple(shorter), removed_partitions=tuple(done), nodes=records)
 
 
 def _without_nodes(partition: Partition, nodes: Collection[int]) -> Partition:
@@ -155,21 +155,3 @@ def _without_nodes(partition: Partition, nodes: Collection[int]) -> Partition:
         replicas = tuple(place for place in replicas if place.node not in nodes)
     dropping = tuple(order for order in partition.dropping if order.node not in nodes)
     return replace(partition, replicas=replicas, dropping=dropping)
-
-
-def _update(
-    topology: Topology,
-    *,
-    partitions: tuple[Partition, ...] = (),
-    removed_partitions: tuple[int, ...] = (),
-    nodes: tuple[NodePlace, ...] = (),
-) -> CatalogUpdate:
-    return CatalogUpdate(
-        topology.cluster_id,
-        topology.epoch,
-        topology.version,
-        topology.version + 1,
-        partitions=partitions,
-        removed_partitions=removed_partitions,
-        nodes=nodes,
-    )
