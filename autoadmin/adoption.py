@@ -14,17 +14,19 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from google.protobuf.message import DecodeError
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, adopted
-from trizone.autoadmin.consensus.member import NotLeader
+from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.autoadmin.executor import Control
 from trizone.cluster.catalog.convert import update_from_wire
 from trizone.cluster.catalog.topology import Topology, UpdateRefused
 from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.wire import common_pb2, node_pb2
-from trizone.dynamo.errors import internal
+from trizone.dynamo.errors import ApiError, internal
 
 WAIT_SECONDS = 5.0
 """How long the nodes that the newest copy names are waited for."""
@@ -54,6 +56,23 @@ class Adoption:
             if not self._control.newest:
                 raise NotLeader
             raise internal("Auto-admin lost its catalog and is about to take over the storage nodes' copy.")
+
+    @contextmanager
+    def checked_call(self, cluster_id: str, failure: str) -> Iterator[None]:
+        """Check that a caller of the cluster `cluster_id` may change the catalog now, and then run the block.
+
+        Raises only ApiError, NotLeader and LeadershipLost. Any other error is logged with the text `failure`.
+        """
+        if cluster_id != (own := self._control.topology.cluster_id):
+            raise internal(f"This auto-admin is of cluster {own}, not of {cluster_id}.")
+        try:
+            self.check()
+            yield
+        except (ApiError, NotLeader, LeadershipLost):
+            raise
+        except Exception:  # such as a full disk: fail the call and log the cause
+            _log.exception("%s", failure)
+            raise internal() from None
 
     def forget(self) -> None:
         """Reset the state after losing leadership."""

@@ -99,7 +99,7 @@ class AutoAdmin:
         self.splits = SplitControl(self._control, self._records, self.admission, settings, clock)
         self._periodic += [*capacity_tasks(self.admission, settings, clock), *self.splits.tasks, *self.archive.tasks]
         self._periodic.append(self._tables.drop_remains)
-        self._users = Users(self._control, self._adoption, settings.cluster_id)
+        self._users = Users(self._control, self._adoption)
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
         self._foreign_peers = foreign_peers = ForeignPeers(settings.cluster_id)
         tasks = self._member.tasks

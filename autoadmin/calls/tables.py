@@ -26,7 +26,6 @@ from trizone.autoadmin.catalog.key_changes import with_keys
 from trizone.autoadmin.catalog.left_targets import with_left_targets
 from trizone.autoadmin.catalog.record_changes import with_swapped_record
 from trizone.autoadmin.catalog.remains import with_remains, without_due_remains
-from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.jobs import with_index_jobs
 from trizone.autoadmin.levels import Levels
@@ -98,26 +97,14 @@ class Tables:
 
     async def _answer(self, message: bytes, work: Callable[[admin_pb2.TableRequest], Awaitable[Reply]]) -> bytes:
         request = admin_pb2.TableRequest.FromString(message)
+        failure = f"the catalog could not be changed for table {request.name}"
         try:
-            self._check(request)
-            reply = await work(request)
+            with self._adoption.checked_call(request.cluster_id, failure):
+                reply = await work(request)
         except ApiError as error:
-            reply = self._error(error)
-        except (NotLeader, LeadershipLost):
-            raise
-        except Exception:  # such as a full disk: fail the call and log the cause
-            _log.exception("the catalog could not be changed for table %s", request.name)
-            reply = self._error(internal())
+            epoch, version = self._control.topology.at
+            reply = Reply(epoch=epoch, version=version, error_type=error.type, error_message=error.message)
         return reply.SerializeToString()
-
-    def _check(self, request: admin_pb2.TableRequest) -> None:
-        if request.cluster_id != self._settings.cluster_id:
-            raise internal(f"This auto-admin is of cluster {self._settings.cluster_id}, not of {request.cluster_id}.")
-        self._adoption.check()
-
-    def _error(self, error: ApiError) -> Reply:
-        epoch, version = self._control.topology.at
-        return Reply(epoch=epoch, version=version, error_type=error.type, error_message=error.message)
 
     async def _create(self, request: admin_pb2.TableRequest) -> Reply:
         wanted = decode_table(request.definition)
