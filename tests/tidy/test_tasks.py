@@ -12,10 +12,9 @@ ALLOWED = {
     # Request paths: the task serves one request or connection, and reports its errors there.
     "trizone/cache/connection.py": "_begin",
     "trizone/cluster/clients/catalog.py": "_refresh_soon",
-    "trizone/cluster/net/grpc_transport.py": "start",
+    "trizone/cluster/net/handler_tasks.py": "start",
     "trizone/cluster/net/listener.py": "*",
     "trizone/cluster/net/local_streams.py": "*",
-    "trizone/cluster/net/memory_transport.py": "*",
     "trizone/cluster/requests/executor.py": "*",
     "trizone/cluster/requests/lane.py": "*",
     "trizone/cluster/net/sender.py": "*",

@@ -7,8 +7,6 @@ process fail immediately, and keepalive detects an unresponsive machine.
 from __future__ import annotations
 
 import asyncio
-import logging
-from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from typing import Any, TypeAlias
 from weakref import WeakSet
@@ -19,10 +17,10 @@ from trizone.cluster.net.grpc_security import CallerCredentials, Gate, Security,
 import grpc
 from grpc import aio
 
+from trizone.cluster.net.handler_tasks import HandlerTasks, guarded
 from trizone.cluster.net.listener import bind_failure
 from trizone.cluster.net.local_streams import LocalServer, LocalStream, connect
 from trizone.cluster.net.transport import (
-    CutOffError,
     Handlers,
     Server,
     Stream,
@@ -35,7 +33,6 @@ from trizone.cluster.system.sockets import has_abstract_sockets
 
 MESSAGE_BYTES_MAX = 32 << 20
 CONNECT_SECONDS = 2.0  # how long opening a stream may take
-STOP_SECONDS = 1.0  # how long handlers may go on when the server stops
 ACCEPTED = ("trizone-stream", "accepted")
 """The server's initial metadata on an accepted stream. It distinguishes an open stream from a rejected call."""
 LOCAL = ".Local"
@@ -79,8 +76,6 @@ _SERVER_OPTIONS = [
 ]
 
 _Call: TypeAlias = "aio.StreamStreamCall[bytes, bytes]"
-
-_log = logging.getLogger(__name__)
 
 
 def _cancelled_by_caller() -> bool:
@@ -168,34 +163,11 @@ class _ServerStream:
             self.ended.set_result(None)
 
 
-class _Running:
-    """The running handlers. Each has its own task, because grpc cancels its tasks when a caller disconnects, and a
-    handler must not be interrupted in the middle of a change.
-    """
-
-    def __init__(self) -> None:
-        self._tasks: set[asyncio.Task[Any]] = set()
-
-    def start(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
-        task = asyncio.get_running_loop().create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-        return task
-
-    async def finish(self, seconds: float) -> None:
-        """Wait for all of them, and cancel those that take longer."""
-        if self._tasks:
-            await asyncio.wait(set(self._tasks), timeout=seconds)
-        for task in set(self._tasks):
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
-
-
 class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
     """Finds the handler of a method."""
 
     def __init__(self, handlers: Handlers, gate: Gate) -> None:
-        self.running = _Running()
+        self.running = HandlerTasks()
         self.address = ""
         self.local = LocalServer(self._serve_local)
         self._gate = gate
@@ -234,13 +206,13 @@ class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
             stream.close()
             self.streams.discard(stream)
 
-        self.running.start(_guarded(method, self._handlers.streams[method], stream)).add_done_callback(ended)
+        self.running.start(guarded(method, self._handlers.streams[method], stream)).add_done_callback(ended)
 
     def _unary(self, method: str, handler: UnaryHandler) -> Any:
         async def serve(message: bytes, context: aio.ServicerContext[bytes, bytes]) -> bytes:
             if not self._gate.lets_in(method, context):
                 await self._gate.refuse(method, context, known=True)
-            task = self.running.start(_guarded(method, handler, message))
+            task = self.running.start(guarded(method, handler, message))
             answer = await asyncio.shield(task)
             if answer is None:
                 await context.abort(grpc.StatusCode.INTERNAL, "the handler failed")
@@ -255,7 +227,7 @@ class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
             await context.send_initial_metadata((ACCEPTED,))
             stream = _ServerStream(context)
             self.streams.add(stream)
-            task = self.running.start(_guarded(method, handler, stream))
+            task = self.running.start(guarded(method, handler, stream))
             task.add_done_callback(lambda _: stream.close())
             try:
                 await stream.ended
@@ -266,30 +238,15 @@ class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
         return serve
 
 
-async def _guarded(method: str, handler: Callable[[Any], Awaitable[Any]], argument: object) -> Any:
-    """The handler's answer, or None after logging why it failed."""
-    try:
-        return await handler(argument)
-    except CutOffError:
-        return None
-    except Exception:
-        _log.exception("the handler of %s failed", method)
-        return None
-
-
 class _GrpcServer:
     """A listening server."""
 
-    def __init__(self, server: aio.Server, service: _Service, address: str, serving: set[_GrpcServer]) -> None:
+    def __init__(self, server: aio.Server, service: _Service, serving: set[_GrpcServer]) -> None:
         self._server = server
         self._service = service
-        self._address = address
+        self.address = service.address
         self._serving = serving
         serving.add(self)
-
-    @property
-    def address(self) -> str:
-        return self._address
 
     async def stop(self) -> None:
         self._serving.discard(self)
@@ -297,7 +254,7 @@ class _GrpcServer:
         for stream in set(self._service.streams):
             stream.close()
         await self._server.stop(0)
-        await self._service.running.finish(STOP_SECONDS)
+        await self._service.running.finish()
 
 
 class _Connection:
@@ -338,7 +295,7 @@ class GrpcTransport:
         self._connections: dict[tuple[str, str, bool], _Connection] = {}
         self._serving: set[_GrpcServer] = set()
         self._reloading: asyncio.Task[None] | None = None
-        self._retiring = _Running()
+        self._retiring = HandlerTasks()
 
     async def serve(self, address: str, handlers: Handlers) -> Server:
         """Listen on "host:port"; port 0 picks a free one. Raises OSError when the port is taken."""
@@ -359,7 +316,7 @@ class GrpcTransport:
         service.address = f"{address.rpartition(':')[0]}:{port}"
         if self._local_streams:
             await service.local.start()
-        return _GrpcServer(server, service, service.address, self._serving)
+        return _GrpcServer(server, service, self._serving)
 
     async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
         """One request and its answer. Raises TransportError."""

@@ -7,19 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import logging
 from collections import deque
-from collections.abc import Awaitable, Callable, Coroutine
 from itertools import count
-from typing import Any
 
-from trizone.cluster.net.transport import CutOffError, Handlers, Server, Stream, TransportError
+from trizone.cluster.net.handler_tasks import HandlerTasks, guarded
+from trizone.cluster.net.transport import Handlers, Server, Stream, TransportError
 
 MESSAGES_WAITING_MAX = 16  # messages that a stream holds in one direction before `send` waits
-STOP_SECONDS = 1.0  # how long handlers may go on when their server stops
 FIRST_PORT = 20_001
-
-_log = logging.getLogger(__name__)
 
 
 class _Pipe:
@@ -109,42 +104,35 @@ class MemoryServer:
 
     def __init__(self, network: MemoryNetwork, address: str, handlers: Handlers) -> None:
         self._network = network
-        self._address = address
+        self.address = address
         self._handlers = handlers
         self._streams: set[_MemoryStream] = set()
-        self._tasks: set[asyncio.Task[Any]] = set()
+        self._running = HandlerTasks()
         self.stopped = False
 
-    @property
-    def address(self) -> str:
-        """Where it listens."""
-        return self._address
-
     async def stop(self) -> None:
-        """Stop listening and end every stream; handlers get `STOP_SECONDS` to finish."""
+        """Stop listening and end every stream; handlers get a moment to finish."""
         self._leave()
         for stream in set(self._streams):
             stream.close()
-        if self._tasks:
-            await asyncio.wait(set(self._tasks), timeout=STOP_SECONDS)
-        await self._cancel()
+        await self._running.finish()
 
     async def crash(self) -> None:
         """Stop like a killed process: handlers are cancelled and messages in flight are lost."""
         self._leave()
         for stream in set(self._streams):
             stream.cut()
-        await self._cancel()
+        await self._running.cancel()
 
     def accept(self, method: str) -> _MemoryStream:
         """The caller's end of a new stream. Raises TransportError for an unknown method."""
         handler = self._handlers.streams.get(method)
         if handler is None:
-            raise TransportError(f"{self._address} does not serve {method}")
+            raise TransportError(f"{self.address} does not serve {method}")
         up, down = _Pipe(), _Pipe()
         ours, theirs = _MemoryStream(up, down), _MemoryStream(down, up)
         self._streams.add(ours)
-        task = self._start(_guarded(method, handler, ours))
+        task = self._running.start(guarded(method, handler, ours))
         task.add_done_callback(lambda _: self._ended(ours))
         return theirs
 
@@ -152,8 +140,8 @@ class MemoryServer:
         """The answer of a unary method. Raises TransportError when it fails or the server goes away."""
         handler = self._handlers.unary.get(method)
         if handler is None:
-            raise TransportError(f"{self._address} does not serve {method}")
-        task = self._start(_guarded(method, handler, message))
+            raise TransportError(f"{self.address} does not serve {method}")
+        task = self._running.start(guarded(method, handler, message))
         try:
             answer: bytes | None = await asyncio.shield(task)
         except asyncio.CancelledError:
@@ -161,14 +149,8 @@ class MemoryServer:
                 raise
             answer = None
         if answer is None:
-            raise TransportError(f"{method} at {self._address} failed")
+            raise TransportError(f"{method} at {self.address} failed")
         return answer
-
-    def _start(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
-        task = asyncio.get_running_loop().create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-        return task
 
     def _ended(self, stream: _MemoryStream) -> None:
         stream.close()
@@ -177,23 +159,6 @@ class MemoryServer:
     def _leave(self) -> None:
         self.stopped = True
         self._network.remove(self)
-
-    async def _cancel(self) -> None:
-        tasks = set(self._tasks)
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
-
-
-async def _guarded(method: str, handler: Callable[[Any], Awaitable[Any]], argument: object) -> Any:
-    """The handler's answer, or None after logging why it failed."""
-    try:
-        return await handler(argument)
-    except CutOffError:
-        return None
-    except Exception:
-        _log.exception("the handler of %s failed", method)
-        return None
 
 
 class MemoryNetwork:
