@@ -6,6 +6,7 @@ import asyncio
 
 from trizone.autoadmin.executor import Control
 from trizone.cluster.net.transport import Stream, TransportError
+from trizone.cluster.runtime.waiting import wait_at_most
 
 CONFIRM_S = 10.0
 """An empty delta is sent after this long without a change, so that a receiver notices a missed one."""
@@ -37,16 +38,9 @@ class CatalogSender:
                     message = self._control.difference(*self._at)
                     self._owed, self._at = False, self._control.topology.at
                     await self._stream.send(message)
-                else:
-                    await self._wait()
+                elif not await wait_at_most(self._wake, CONFIRM_S):
+                    self._owed = True
         except TransportError:
             self._stream.close()
         finally:
             self._control.forget(self._wake.set)
-
-    async def _wait(self) -> None:
-        try:
-            async with asyncio.timeout(CONFIRM_S):
-                await self._wake.wait()
-        except TimeoutError:
-            self._owed = True

@@ -22,6 +22,7 @@ from trizone.cluster.encryption.key_states import ACCESS_DENIED, DISABLED, INVAL
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, AutoAdminSettings, SettingsError
 from trizone.dynamo.errors import ApiError, unavailable, validation
 from trizone.dynamo.table import DataKey, KeyRefusal, Table, TableKeys
@@ -105,9 +106,7 @@ class TableKeyControl:
         changed = asyncio.Event()
         ring.watchers.append(changed.set)
         while True:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(ROUND_S):
-                    await changed.wait()
+            await wait_at_most(changed, ROUND_S)
             changed.clear()
             if not self._control.serving or self._adoption.needed:
                 ring.retain(())

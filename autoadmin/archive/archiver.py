@@ -34,6 +34,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks, stop
+from trizone.cluster.runtime.waiting import wait_at_most
 
 TICK_S: Final = 1.0
 IDLE_CHECK_S: Final = 10.0
@@ -77,9 +78,7 @@ class Archiver:
             while True:
                 self._woken.clear()
                 await self._attempt()
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(TICK_S):
-                        await self._woken.wait()
+                await wait_at_most(self._woken, TICK_S)
         finally:
             await self._supervised.stop()
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from contextlib import suppress
 from itertools import islice
 from typing import Final, Generic, TypeVar
 
@@ -12,6 +11,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient, NoLeaderError
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.wire import admission_pb2
 from trizone.storagenode.capacity.buckets import Bucket
 from trizone.storagenode.capacity.meter import PartitionMeter
@@ -79,9 +79,7 @@ class UsageReporter:
             for bucket, budget in zip(buckets, reply.budgets, strict=False):
                 bucket.follow(budget, now)
             await asyncio.sleep(URGENT_SECONDS if reply.budgets else BUDGET_SECONDS)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(BUDGET_SECONDS / 5 if len(buckets) == REPORT_ENTRIES else BUDGET_SECONDS):
-                    await self._urgent.wait()
+            await wait_at_most(self._urgent, BUDGET_SECONDS / 5 if len(buckets) == REPORT_ENTRIES else BUDGET_SECONDS)
 
     async def report_load(self) -> None:
         """Report the load of partitions, until cancelled."""

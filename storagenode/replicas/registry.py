@@ -16,6 +16,7 @@ from random import Random
 
 from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace, Topology
 from trizone.cluster.runtime.tasks import TurnLimit
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.replication.contact import NodeContact
 from trizone.replication.effects import FIRST_EPOCH, HardState
 from trizone.replication.lease import NEVER
@@ -313,9 +314,7 @@ class Replicas:
         self._context.flusher.after_flush(durable.set)
         # A full log waits for the very space that the files hold. After a crash the saved order repeats the drop.
         while not (durable.is_set() or self._context.flusher.full):
-            with suppress(TimeoutError):
-                async with asyncio.timeout(RETRY_SECONDS):
-                    await durable.wait()
+            await wait_at_most(durable, RETRY_SECONDS)
         hosted.store.close()
         ids = hosted.partition_id, hosted.replica.replica
         if self._stores.exists(*ids) or self._snapshots.newest(*ids):

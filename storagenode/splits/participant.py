@@ -9,11 +9,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable
-from contextlib import suppress
 from typing import Final
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.running_time import RunningTime
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -179,7 +179,5 @@ class Participant:
         self.wake()
 
     async def _wait(self) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(CHECK_SECONDS):
-                await self._woken.wait()
+        await wait_at_most(self._woken, CHECK_SECONDS)
         self._woken.clear()

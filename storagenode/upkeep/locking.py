@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import suppress
 from typing import Final
 
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -67,9 +67,7 @@ class Locking:
             await ring.close()
 
     async def _pause(self, seconds: float | None) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._woken.wait()
+        await wait_at_most(self._woken, seconds)
         self._woken.clear()
         await asyncio.sleep(0)
 
