@@ -11,24 +11,19 @@ from trizone.cluster.features import check_level
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.files import read_file, replace_file
 from trizone.cluster.wire import common_pb2
-from trizone.dynamo.checksum import crc32
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import StoreBroken
 
 FILE_NAME = "catalog"
-_CHECKSUM_BYTES = 4
 
 
 def load_catalog(disk: Disk, directory: str) -> Topology:
     """The newest copy, or an empty topology when there is none or it fails its checksum: it is only a hint, and
     auto-admin sends it again. Raises TooOldError."""
     content = read_file(disk, f"{directory}/{FILE_NAME}")
-    if content is None or len(content) < _CHECKSUM_BYTES:
-        return Topology()
-    checksum, body = content[:_CHECKSUM_BYTES], content[_CHECKSUM_BYTES:]
-    if crc32(body).to_bytes(_CHECKSUM_BYTES, "little") != checksum:
-        return Topology()
     try:
-        update = common_pb2.CatalogUpdate.FromString(body)
-    except DecodeError:
+        update = common_pb2.CatalogUpdate.FromString(layout.unchecked(content or b""))
+    except (StoreBroken, DecodeError):
         return Topology()
     check_level(update.required_level)
     return Topology().with_update(convert.update_from_wire(update))
@@ -37,4 +32,4 @@ def load_catalog(disk: Disk, directory: str) -> Topology:
 def save_catalog(disk: Disk, directory: str, topology: Topology, encoder: CatalogEncoder | None = None) -> None:
     """Durably replace the copy. Blocks. Raises OSError."""
     body = (encoder or CatalogEncoder()).encode(topology)
-    replace_file(disk, directory, FILE_NAME, crc32(body).to_bytes(_CHECKSUM_BYTES, "little") + body)
+    replace_file(disk, directory, FILE_NAME, layout.checked(body))

@@ -90,7 +90,7 @@ def encode_regional(source: SourcePartition, position: int, clock: int, rows: Se
 
 
 def decode_regional(payload: bytes) -> RegionalCommand:
-    """Decode the payload of a CUT_OFF entry."""
+    """Decode the payload of a REGIONAL entry."""
     _, _, life, partition, position, clock, count = _REGIONAL.unpack_from(payload)
     rows, at = [], _REGIONAL.size
     for _ in range(count):
@@ -111,7 +111,7 @@ def encode_tombstones(tombstones: Sequence[Tombstone]) -> bytes:
 
 
 def decode_tombstones(payload: bytes) -> TombstonesCommand:
-    """Decode the payload of a CUT_OFF entry."""
+    """Decode the payload of a TOMBSTONES entry."""
     _, _, count = _TOMBSTONES.unpack_from(payload)
     tombstones, at = [], _TOMBSTONES.size
     for _ in range(count):
@@ -127,7 +127,7 @@ def encode_clock(stamp: int) -> bytes:
 
 
 def decode_clock(payload: bytes) -> ClockCommand:
-    """Decode the payload of a CUT_OFF entry."""
+    """Decode the payload of a CLOCK entry."""
     return ClockCommand(_CLOCK.unpack_from(payload)[2])
 
 

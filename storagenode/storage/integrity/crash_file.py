@@ -5,7 +5,7 @@ from __future__ import annotations
 import faulthandler
 import logging
 import os
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Final
 
 from trizone.cluster.runtime.disk import Disk
@@ -33,8 +33,5 @@ def retire_crashing_stores(disk: Disk, folder: str, stores: Stores) -> None:
         if damage := stores.structural_damage(partition, replica):
             _log.error("the store of partition %d is damaged, and is rebuilt: %s", partition, damage)
             stores.retire(partition, replica)
-    file = disk.open(path)
-    try:
+    with closing(disk.open(path)) as file:
         file.truncate(0)
-    finally:
-        file.close()
