@@ -13,11 +13,9 @@ from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.catalog_writer import CatalogWriter
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
-from trizone.storagenode.identity import Identity
 from trizone.storagenode.local_catalog import LocalCatalog
-from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.splits.coordinator import SplitCoordinator
 
@@ -34,10 +32,8 @@ class CatalogUpdates:
 
     def __init__(
         self,
-        identity: Identity,
+        parts: NodeParts,
         catalog: LocalCatalog,
-        peers: Peers,
-        replicas: ReplicaDirectory,
         registry: Replicas,
         writer: CatalogWriter,
         meters: Meters,
@@ -45,10 +41,10 @@ class CatalogUpdates:
         readers: ReaderLoop,
         session: AdminSession,
     ) -> None:
-        self._identity = identity
+        self._identity = parts.identity
         self._catalog = catalog
-        self._peers = peers
-        self._replicas = replicas
+        self._peers = parts.peers
+        self._replicas = parts.replicas
         self._registry = registry
         self._writer = writer
         self._meters = meters

@@ -5,12 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from trizone.cluster.catalog.encoder import CatalogEncoder
-from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.net.transport import Stream
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.tasks import Tasks
-from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import common_pb2, node_pb2, storage_pb2
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.reports import Reports
 from trizone.storagenode.requests import RouterConnection
 from trizone.storagenode.serving.dispatch import Dispatcher, refuse_foreign_router
@@ -22,21 +19,18 @@ class Endpoints:
 
     def __init__(
         self,
-        settings: StorageNodeSettings,
-        clock: Clock,
-        topology: Callable[[], Topology],
+        parts: NodeParts,
         reports: Reports,
         dispatcher: Dispatcher,
-        tasks: Tasks,
         load: ServingLoad,
         is_stuck: Callable[[], bool],
     ) -> None:
-        self._settings = settings
-        self._clock = clock
-        self._topology = topology
+        self._settings = parts.settings
+        self._clock = parts.clock
+        self._topology = parts.topology
         self._reports = reports
         self._dispatcher = dispatcher
-        self._tasks = tasks
+        self._tasks = parts.tasks
         self._load = load
         self._is_stuck = is_stuck
         self._encoder = CatalogEncoder()

@@ -184,7 +184,7 @@ class StorageNode:
         parts = self._build_replication(folder)
         self._loops.append(partial(run_roll_call, parts, self.witness))
         self._build_background(parts)
-        self._build_reporting()
+        self._build_reporting(parts)
         self._build_registry(parts)
         self._build_serving(parts)
         doubt_seconds = 0.0 if settings.ephemeral else settings.roll_call_seconds
@@ -295,11 +295,7 @@ class StorageNode:
         self.hand_overs = HandOvers(clock, self.peers, topology)
         self.elections = ElectionTimers(clock, replicas, self.flusher, self.hand_overs, self.peers, self.timing)
         self.applier = Applier(self.space.is_ample)
-        driver = MembershipDriver(clock, replicas, self.peers, self.hand_overs, topology, lambda: self.elections_won)
-        self._loops += [self.flusher.run, self.applier.run, driver.run]
-        self._loops.append(partial(bound_caches, replicas, lambda: self.flusher.flushed_bytes))
-        self._loops += [self.elections.run_beats, self.elections.run_early_beats, self.elections.run_deadlines]
-        return NodeParts(
+        parts = NodeParts(
             settings=self.settings,
             identity=self.identity,
             topology=topology,
@@ -321,15 +317,18 @@ class StorageNode:
             plain=self.plain,
             guard=self._guard,
         )
+        driver = MembershipDriver(parts, lambda: self.elections_won)
+        self._loops += [self.flusher.run, self.applier.run, driver.run]
+        self._loops.append(partial(bound_caches, replicas, lambda: self.flusher.flushed_bytes))
+        self._loops += [self.elections.run_beats, self.elections.run_early_beats, self.elections.run_deadlines]
+        return parts
 
     def _build_background(self, parts: NodeParts) -> None:
         settings, clock, topology, is_busy = self.settings, self.clock, parts.topology, self.load.is_busy
         self.calls = RequestExecutor(self.transport, PushedCatalog(topology), clock, settings.cluster_id)
         self.snapshots = Snapshots(parts, is_busy)
         self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, lambda: self.requests)
-        self.feeds = Feeds(
-            settings, clock, self.replicas.__iter__, topology, self.calls, self.report_soon, is_busy, self._lacks_space
-        )
+        self.feeds = Feeds(parts, self.calls, self.report_soon, is_busy, self._lacks_space)
         self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)
         self.encrypting = Encrypting(parts, self.snapshots, self.splits.copies)
         self._loops += [
@@ -340,16 +339,12 @@ class StorageNode:
             self.feeds.run,
         ]
 
-    def _build_reporting(self) -> None:
+    def _build_reporting(self, parts: NodeParts) -> None:
         settings, clock, transport = self.settings, self.clock, self.transport
         self.reports = Reports(
-            self.identity,
+            parts,
             self.place,
-            clock,
             self._catalog,
-            self.space,
-            self.peers,
-            self.replicas,
             self.feeds.indexes,
             self._seams.cpu,
             lambda: self.plain.is_gone,
@@ -400,24 +395,14 @@ class StorageNode:
         writer = CatalogWriter(seams.disk, settings.data, self.space, saving, clock)
         self.registry: Replicas = Replicas(parts, self._context, self._events, self.timing, self._random, writer.saved)
         self._catalog_updates = CatalogUpdates(
-            self.identity,
-            self._catalog,
-            peers,
-            self.replicas,
-            self.registry,
-            writer,
-            self.meters,
-            self.splits.coordinator,
-            readers,
-            self.session,
+            parts, self._catalog, self.registry, writer, self.meters, self.splits.coordinator, readers, self.session
         )
         self._loops += [self.registry.young.run, writer.run, partial(self.session.run, self._catalog_updates.update)]
 
     def _build_serving(self, parts: NodeParts) -> None:
         settings, clock, tasks, space, replicas = self.settings, self.clock, self.tasks, self.space, self.replicas
         pressure = Pressure(parts, self.report_soon)
-        short_nodes = self.peers.short_nodes
-        archive = ArchiveFeeds(self.feeds.loop, clock, settings, space, short_nodes, lambda: self.requests)
+        archive = ArchiveFeeds(parts, self.feeds.loop, lambda: self.requests)
         executor = self._seams.search_executor or parts.executor
 
         def threads() -> int:
@@ -429,16 +414,7 @@ class StorageNode:
         )
         writes = WriteHandler(clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes)
         dispatcher = Dispatcher(replicas.get, self.splits.participants.expects, reads, writes, space, clock, self.load)
-        self._endpoints: Endpoints = Endpoints(
-            settings,
-            clock,
-            self._catalog.current,
-            self.reports,
-            dispatcher,
-            tasks,
-            self.load,
-            self.elections.disk_hangs,
-        )
+        self._endpoints: Endpoints = Endpoints(parts, self.reports, dispatcher, self.load, self.elections.disk_hangs)
         self._loops.append(pressure.run)
 
     # --- state ---

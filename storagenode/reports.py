@@ -9,16 +9,12 @@ from typing import NamedTuple
 from trizone.cluster.catalog.convert import node_to_wire
 from trizone.cluster.catalog.record_map import differing, where
 from trizone.cluster.catalog.topology import NodePlace, Partition, PartitionState, Topology
-from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.cpu import CpuUse
 from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.storagenode.feeds.propagation import Propagation
-from trizone.storagenode.identity import Identity
 from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.replica_reports import ReplicaReports
-from trizone.storagenode.replicas.directory import ReplicaDirectory
-from trizone.storagenode.replicas.peers import Peers
-from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.replicas.node_parts import NodeParts
 
 HEARD_SECONDS = 1.0
 """A node that has answered no beat for longer is not reported as heard."""
@@ -67,13 +63,9 @@ class Reports:
 
     def __init__(
         self,
-        identity: Identity,
+        parts: NodeParts,
         place: Callable[[], NodePlace],
-        clock: Clock,
         catalog: LocalCatalog,
-        space: DiskSpace,
-        peers: Peers,
-        replicas: ReplicaDirectory,
         propagation: Propagation,
         cpu: Callable[[], CpuUse] = CpuUse,
         is_encrypted: Callable[[], bool] = lambda: False,
@@ -84,14 +76,14 @@ class Reports:
         self._stamp = stamp
         self._is_encrypted, self._has_key_service = is_encrypted, has_key_service
         self._cpu = cpu
-        self.replicas = ReplicaReports(clock, replicas, propagation)
-        self._identity = identity
+        self.replicas = ReplicaReports(parts.clock, parts.replicas, propagation)
+        self._identity = parts.identity
         self._place = place
-        self._clock = clock
+        self._clock = parts.clock
         self._catalog = catalog
-        self._space = space
-        self._peers = peers
-        self._replicas = replicas
+        self._space = parts.space
+        self._peers = parts.peers
+        self._replicas = parts.replicas
         self._drops: list[tuple[int, int]] = []
         self._drops_of: Topology | None = None  # the catalog that orders them
 

@@ -12,15 +12,13 @@ from contextlib import closing
 from typing import Final
 
 from trizone.cluster.archive.manifest import FOREVER
-from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.pace import LoadDetector
-from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.requests import Responder
-from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.state.changes.archive_reads import change_slice, continues, item_slice
 from trizone.storagenode.state.changes.readers import ARCHIVE, ARCHIVE_READER, Reader
 from trizone.storagenode.state.changes.slices import has_change
@@ -41,25 +39,17 @@ _log = logging.getLogger(__name__)
 
 
 class ArchiveFeeds:
-    """Serves the archiver on one node. `short_nodes` are the peers that are short of space; `requests` counts all."""
+    """Serves the archiver on one node. `requests` counts all requests that the node has received."""
 
-    def __init__(
-        self,
-        loop: ReaderLoop,
-        clock: Clock,
-        settings: StorageNodeSettings,
-        space: DiskSpace,
-        short_nodes: set[int],
-        requests: Callable[[], int],
-    ) -> None:
+    def __init__(self, parts: NodeParts, loop: ReaderLoop, requests: Callable[[], int]) -> None:
         self.loop = loop
-        self.clock = clock
+        self.clock = parts.clock
         self.backlogs: dict[Feed, int] = {}
-        self._settings = settings
-        self._space = space
-        self._short_nodes = short_nodes
+        self._settings = parts.settings
+        self._space = parts.space
+        self._short_nodes = parts.peers.short_nodes
         self._requests = 0
-        self._is_busy = LoadDetector(clock, lambda: requests() - self._requests, BUSY_REQUESTS)
+        self._is_busy = LoadDetector(parts.clock, lambda: requests() - self._requests, BUSY_REQUESTS)
         loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, responder: Responder) -> None:

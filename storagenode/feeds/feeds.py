@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
 
-from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.requests.executor import Executor
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
@@ -17,6 +14,7 @@ from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.feeds.shard_rollover import ShardRollover
 from trizone.storagenode.feeds.stream_trimming import open_trimming
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.state.changes.readers import STREAM
 
 
@@ -25,22 +23,20 @@ class Feeds:
 
     def __init__(
         self,
-        settings: StorageNodeSettings,
-        clock: Clock,
-        replicas: Callable[[], Iterable[HostedReplica]],
-        topology: Callable[[], Topology],
+        parts: NodeParts,
         requests: Executor,
         report: Callable[[], None],
         is_busy: Callable[[], bool] = lambda: False,
         is_low_on_space: Callable[[HostedReplica], bool] = lambda _: False,
     ) -> None:
+        settings, clock, replicas = parts.settings, parts.clock, parts.replicas.__iter__
         self.loop = ReaderLoop(clock, replicas, requests, report, is_busy)
         self.indexes = Propagation(self.loop, clock, requests)
         self.regions = Regions(self.loop, clock, settings.region_retention)
         trimming = partial(open_trimming, clock, is_low_on_space)
         self.loop.register(STREAM, Consumer(trimming, retention=settings.stream_retention))
         self.rollover = ShardRollover(
-            clock, replicas, topology, settings.stream_shard_seconds, settings.stream_retention
+            clock, replicas, parts.topology, settings.stream_shard_seconds, settings.stream_retention
         )
 
     async def run(self) -> None:

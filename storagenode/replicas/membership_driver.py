@@ -8,13 +8,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from trizone.cluster.catalog.topology import PartitionState, Topology
-from trizone.cluster.runtime.clock import Clock
-from trizone.storagenode.replicas.directory import ReplicaDirectory
-from trizone.storagenode.replicas.hand_overs import HandOvers
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.membership_steps import CatchUpStatus, TransferLeadership, is_settled, next_step
-from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.state.locked import committed_seal
 
 CHECK_INTERVAL_S: Final = 0.1
@@ -35,24 +32,16 @@ _log = logging.getLogger(__name__)
 class MembershipDriver:
     """Periodically checks every partition led here."""
 
-    def __init__(
-        self,
-        clock: Clock,
-        replicas: ReplicaDirectory,
-        peers: Peers,
-        hand_overs: HandOvers,
-        topology: Callable[[], Topology],
-        elections_won: Callable[[], int],
-    ) -> None:
-        self._clock = clock
-        self._replicas = replicas
-        self._peers = peers
-        self._hand_overs = hand_overs
-        self._topology = topology
+    def __init__(self, parts: NodeParts, elections_won: Callable[[], int]) -> None:
+        self._clock = parts.clock
+        self._replicas = parts.replicas
+        self._peers = parts.peers
+        self._hand_overs = parts.hand_overs
+        self._topology = parts.topology
         self._elections_won = elections_won
-        self._handed_over_at: dict[int, float] = replicas.notes()
-        self._asked_at: dict[int, float] = replicas.notes()
-        self._settled: dict[int, tuple[int, int]] = replicas.notes()
+        self._handed_over_at: dict[int, float] = parts.replicas.notes()
+        self._asked_at: dict[int, float] = parts.replicas.notes()
+        self._settled: dict[int, tuple[int, int]] = parts.replicas.notes()
         """By partition: the record version and membership version that are known to match."""
         self.steps = 0
 

@@ -112,7 +112,7 @@ async def test_a_report_that_fails_ends_its_session_and_the_next_tells_all(caplo
 @pytest.mark.parametrize(("less", "is_news"), [(1, False), (DISK_STEP, True)])
 def test_a_disk_that_fills_is_news_and_a_few_bytes_are_none(less: int, is_news: bool) -> None:
     space = Mock(free=9 * DISK_STEP + 5, trash_bytes=0, short=False)
-    reports = Reports(Mock(), Mock(), Mock(), LocalCatalog(), space, Mock(), ReplicaDirectory(), Mock())
+    reports = Reports(Mock(space=space, replicas=ReplicaDirectory()), Mock(), LocalCatalog(), Mock())
     told = reports.state()
     space.free -= less
     assert (reports.state() != told) is is_news
