@@ -50,7 +50,7 @@ AFTER_ALL_KEYS = b"\xff" * (ROW_KEY_SIZE_MAX + 1)
 def partition_hash(kind: str, content: str) -> bytes:
     """16 bytes of hash of a partition key: its type tag and its canonical content."""
     digest = _HASH_START.copy()
-    digest.update(kind.encode() + _ordered(kind, content))
+    digest.update(kind.encode() + encode_sort(kind, content))
     return digest.digest()
 
 
@@ -61,7 +61,7 @@ def index_partition_hash(schema: KeySchema, item: Item) -> bytes:
     digest = _HASH_START.copy()
     for name in schema.hash:
         kind, content = kind_and_content(item[name])
-        value = _ordered(kind, content)
+        value = encode_sort(kind, content)
         digest.update(kind.encode() + len(value).to_bytes(4, "big") + value)
     return digest.digest()
 
@@ -81,7 +81,11 @@ def split_hashes(count: int) -> list[tuple[bytes, bytes]]:
 
 def encode_sort(kind: str, content: str) -> bytes:
     """A sort key's bytes, in the order of its values: UTF-8 of "S", raw "B", `number.encode_ordered` of "N"."""
-    return _ordered(kind, content)
+    if kind == "S":
+        return content.encode()
+    if kind == "N":
+        return number.encode_ordered(content)
+    return a2b_base64(content)
 
 
 def row_key(schema: KeySchema, types: Mapping[str, ScalarType], key: Item) -> bytes:
@@ -93,7 +97,7 @@ def row_key(schema: KeySchema, types: Mapping[str, ScalarType], key: Item) -> by
         return hashed
     name = schema.range[0]
     kind = types[name]
-    return hashed + _ordered(kind, key[name][kind])
+    return hashed + encode_sort(kind, key[name][kind])
 
 
 def index_row_key(schema: KeySchema, types: Mapping[str, ScalarType], item: Item, base_key: bytes) -> bytes | None:
@@ -141,7 +145,7 @@ def encode_range(kind: str, content: str) -> bytes:
     Groups of 8 bytes, the last padded with zeros, each followed by a byte: 0xFF if another group follows, else how many
     of the 8 count.
     """
-    value = _ordered(kind, content)
+    value = encode_sort(kind, content)
     full, counted = divmod(len(value), _GROUP)
     if not full:
         return value.ljust(_GROUP, b"\0") + _COUNTS[counted]
@@ -152,7 +156,7 @@ def encode_range(kind: str, content: str) -> bytes:
 
 def encode_range_prefix(kind: str, content: str) -> bytes:
     """The byte prefix of the encodings of exactly those values that begin with this one."""
-    value = _ordered(kind, content)
+    value = encode_sort(kind, content)
     whole = len(value) // _GROUP * _GROUP
     return b"".join(value[at : at + _GROUP] + b"\xff" for at in range(0, whole, _GROUP)) + value[whole:]
 
@@ -337,14 +341,6 @@ _SIZES = {"S": text_size, "N": number.size, "B": binary_size}
 def _size(item: Item, names: Sequence[str]) -> int:
     """Bytes of all these key attributes together."""
     return sum(_SIZES[kind](content) for kind, content in (kind_and_content(item[name]) for name in names))
-
-
-def _ordered(kind: str, content: str) -> bytes:
-    if kind == "S":
-        return content.encode()
-    if kind == "N":
-        return number.encode_ordered(content)
-    return a2b_base64(content)
 
 
 def kind_and_content(value: AttributeValue) -> tuple[str, str]:

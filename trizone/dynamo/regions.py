@@ -116,15 +116,8 @@ def _left_meanwhile(table: Table) -> Table:
     """The table of a region that missed both its removal and its re-addition. The local data belongs to the earlier
     membership and must be deleted before the region can join.
     """
-    return msgspec.structs.replace(
-        table,
-        replicas=tuple(
-            msgspec.structs.replace(replica, state="DELETING")
-            if replica.region == table.region and replica.state in PRESENT
-            else replica
-            for replica in table.replicas
-        ),
-    )
+    own = replica_of(table, table.region)
+    return with_state(table, own.region, own.since, "DELETING") if own and own.state in PRESENT else table
 
 
 def _age(entry: RegionReplica) -> tuple[int, int]:

@@ -15,10 +15,9 @@ from trizone.console.model.cells import Cells, GridCell, rate_text, share
 from trizone.console.model.cluster_forms import SWITCHES
 from trizone.console.model.values import key_text
 from trizone.dynamo.table import Table, decode_table
-from trizone.dynamo.throttling import Direction
+from trizone.dynamo.throttling import DIRECTIONS, Direction
 from trizone.dynamo.throughput_limits import ThrottlingPolicy
 
-WAYS: Final[tuple[Direction, ...]] = ("Read", "Write")
 HEADROOM_MAX: Final = 20
 """A limit that is more than this many times the traffic would flatten the chart, so only the legend has it."""
 _LIMIT_NAMES: Final = {"ProvisionedThroughput": "Provisioned", "MaxOnDemandThroughput": "Maximum"}
@@ -87,7 +86,7 @@ def capacity_totals(hot: HotKeys) -> dict[str, str]:
 
 def capacity_chart(hot: HotKeys, limits: Mapping[str, float], way: Direction) -> Json:
     """ECharts' options for the "Read" or "Write" units of the last five minutes. They hold no text of users."""
-    at = WAYS.index(way)
+    at = DIRECTIONS.index(way)
     series: list[Json] = [
         {
             "name": name,

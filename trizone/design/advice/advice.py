@@ -31,7 +31,7 @@ from trizone.design.usage import (
     TableUse,
     key_text,
 )
-from trizone.dynamo.throttling import Direction
+from trizone.dynamo.throttling import DIRECTIONS
 
 KEY_ACCESSES_MIN: Final = 5
 """A key with fewer stands for many keys, so that a scale does not make it hot."""
@@ -103,8 +103,7 @@ class Advice:
 
     def _loads(self, group: TableGroup, use: TableUse, patterns: list[PatternUse]) -> Iterator[PartitionLoad]:
         """The load that no busy key accounts for is spread evenly."""
-        directions: tuple[Direction, ...] = ("Read", "Write")
-        for space, direction in product(key_spaces(use.table), directions):
+        for space, direction in product(key_spaces(use.table), DIRECTIONS):
             if not (total := sum(findings.rate_of(patterns, use, each, direction) for each in space.targets)):
                 continue
             counter, busy = LoadCounter(), group.loads[space.name, direction].seen(KEY_ACCESSES_MIN)

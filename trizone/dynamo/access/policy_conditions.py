@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from decimal import Decimal, InvalidOperation
+from operator import eq, ge, gt, le, lt
 from typing import Any, Literal, TypeAlias
 
 from trizone.dynamo.access.wildcards import filled, glob
@@ -25,10 +26,6 @@ _Fits: TypeAlias = Callable[[str, str], bool]
 
 class ConditionError(Exception):
     """An invalid condition. The message is a sentence fragment."""
-
-
-def _same(value: str, wanted: str) -> bool:
-    return value == wanted
 
 
 def _same_in_any_case(value: str, wanted: str) -> bool:
@@ -74,15 +71,9 @@ def _compared(read: Callable[[str], Decimal | None], holds: Callable[[Decimal, D
     return fits
 
 
-_ORDERS: dict[str, Callable[[Decimal, Decimal], bool]] = {
-    "Equals": lambda left, right: left == right,
-    "LessThan": lambda left, right: left < right,
-    "LessThanEquals": lambda left, right: left <= right,
-    "GreaterThan": lambda left, right: left > right,
-    "GreaterThanEquals": lambda left, right: left >= right,
-}
+_ORDERS = {"Equals": eq, "LessThan": lt, "LessThanEquals": le, "GreaterThan": gt, "GreaterThanEquals": ge}
 _FITS: dict[str, _Fits] = {
-    "StringEquals": _same,
+    "StringEquals": eq,
     "StringEqualsIgnoreCase": _same_in_any_case,
     "StringLike": _alike,
     "ArnEquals": _alike,

@@ -213,8 +213,6 @@ def _range_conditions(
 
 def _check_range_size(conditions: Sequence[RangeCondition]) -> None:
     """The sort key attributes share one size limit, which applies to each bound of the last one."""
-    if not conditions:
-        return
     equal = sum([value_size(condition.values[0]) for condition in conditions[:-1]])
     for bound in conditions[-1].values:
         if equal + value_size(bound) > RANGE_KEY_SIZE_MAX:

@@ -122,15 +122,7 @@ def _check_conditional_operator(
 
 def _joined(join: type[tree.And] | type[tree.Or], conditions: Sequence[tree.Condition]) -> tree.Condition | None:
     """The conditions joined into a balanced tree; None if there are none."""
-    if not conditions:
-        return None
-    if len(conditions) == 1:
-        return conditions[0]
-    middle = len(conditions) // 2
-    left, right = _joined(join, conditions[:middle]), _joined(join, conditions[middle:])
-    assert left is not None
-    assert right is not None
-    return join(left, right)
+    return tree.balanced(join, conditions) if conditions else None
 
 
 def _expected(name: str, condition: Mapping[str, Any], slots: ValueSlots) -> tree.Condition:

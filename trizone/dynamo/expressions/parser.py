@@ -23,11 +23,13 @@ the rules they need, and `_run` keeps them on a list: 4,096 bytes hold more brac
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator
+from functools import partial
 from typing import Any, Literal, TypeAlias, cast
 
 from trizone.dynamo.expressions import raw
 from trizone.dynamo.expressions.tokens import syntax_error, tokenize
+from trizone.dynamo.expressions.tree import balanced
 
 OPERATORS_MAX = 300
 """Comparisons, AND, OR, NOT, BETWEEN, IN, + and -, and function calls; commas and brackets do not count (measured,
@@ -115,12 +117,12 @@ class _Parser:
 
     def _chain(self, operator: Literal["AND", "OR"], rule: Callable[[bool], _Rule], bracket: bool) -> _Rule:
         terms = [(yield rule(bracket))]
-        if self._lone_operand(terms[0]):
+        if isinstance(terms[0], (raw.Path, raw.Value)):  # an operand in brackets, compared with something outside
             return terms[0]
         while self._accept_keyword(operator):
             self._operators += 1
             terms.append((yield rule(False)))
-        return _balanced(operator, terms)
+        return balanced(partial(raw.Logical, operator), terms)
 
     def _negation(self, bracket: bool) -> _Rule:
         negations = 0
@@ -164,10 +166,6 @@ class _Parser:
             self._operators += 1
             return raw.In(first, (yield self._operands()))
         return None
-
-    def _lone_operand(self, node: object) -> bool:
-        """Whether this is an operand in a bracket, to be compared with something outside of it."""
-        return isinstance(node, (raw.Path, raw.Value))
 
     # --- updates ---
 
@@ -324,11 +322,3 @@ class _Parser:
 
     def _unexpected(self) -> MalformedError:
         return MalformedError(syntax_error(self._text, self._tokens, self._position))
-
-
-def _balanced(operator: Literal["AND", "OR"], terms: Sequence[raw.Condition]) -> raw.Condition:
-    """The chain as a balanced tree. The terms keep their order of evaluation."""
-    if len(terms) == 1:
-        return terms[0]
-    middle = len(terms) // 2
-    return raw.Logical(operator, _balanced(operator, terms[:middle]), _balanced(operator, terms[middle:]))

@@ -7,10 +7,13 @@ to storage node as msgpack (`encode`, `decode_condition`, `decode_update`, `deco
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import Literal, TypeAlias
+from typing import Literal, TypeAlias, TypeVar
 
 import msgspec
+
+_Term = TypeVar("_Term")
 
 
 class Node(msgspec.Struct, frozen=True, array_like=True, tag=True, tag_field="node"):
@@ -194,6 +197,14 @@ def decode_update(data: bytes) -> Update:
 def decode_projection(data: bytes) -> Projection:
     """The projection that `encode` wrote."""
     return _projection_decoder.decode(data)
+
+
+def balanced(join: Callable[[_Term, _Term], _Term], terms: Sequence[_Term]) -> _Term:
+    """Join one or more terms into a balanced tree, in which they keep their order of evaluation."""
+    if len(terms) == 1:
+        return terms[0]
+    middle = len(terms) // 2
+    return join(balanced(join, terms[:middle]), balanced(join, terms[middle:]))
 
 
 def attributes_of(*trees: object) -> set[str]:

@@ -6,13 +6,14 @@ from nicegui import ui
 
 from trizone.cluster.monitoring.hot_keys import HotKeys
 from trizone.console.model import cluster_forms, table_forms
-from trizone.console.model.capacity_view import WAYS, TableThrottling, capacity_chart, capacity_totals, hot_key_rows
+from trizone.console.model.capacity_view import TableThrottling, capacity_chart, capacity_totals, hot_key_rows
 from trizone.console.model.forms import ActionForm
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.grid import CellGrid
 from trizone.console.pages.table.header import REFRESH_S, TableHeader
 from trizone.console.pages.widgets import ActionButton, Redrawn, box, card, choice_field, draw_tiles, show_state, text
+from trizone.dynamo.throttling import DIRECTIONS
 
 
 async def capacity_tab(header: TableHeader) -> None:
@@ -31,7 +32,7 @@ class _CapacityTab:
             self._tiles = Redrawn("tiles", draw_tiles)
             self._charts = {}
             with box("halves"):
-                for way in WAYS:
+                for way in DIRECTIONS:
                     with card(f"{way} units a second"):
                         self._charts[way] = ui.echart({}, renderer="svg")
             with box("halves"):
