@@ -14,14 +14,12 @@ from trizone.local.certificates import new_authority, new_certificate, now, read
 
 def define_certs(certs: Parser) -> None:
     """Define `trizone certs`."""
-    actions = certs.add_subparsers(dest="action", required=True, metavar="ACTION")
-    authority = actions.add_parser("init", help="make an authority for a cluster")
+    authority = certs.add_subcommand("init", "make an authority for a cluster", _authority)
     authority.add_argument("--directory", type=Path, default=Path("certs"), metavar="DIR", help="(./certs)")
     authority.add_argument("--cluster-id", metavar="ID", help="of the cluster; or:")
     authority.add_argument("--file", type=Path, metavar="FILE", help="what cluster init wrote (./cluster.toml)")
     authority.add_argument("--keep", action="store_true", help="do nothing if there is an authority already")
-    authority.set_defaults(run=_authority)
-    issue = actions.add_parser("issue", help="make a certificate for a process, or for HTTPS at the router")
+    issue = certs.add_subcommand("issue", "make a certificate for a process, or for HTTPS at the router", _issue)
     issue.add_argument("role", choices=(*ROLES, "https"), help="what its owner is")
     issue.add_argument("name", nargs="?", help="of the files, and of the process in logs (the role)")
     issue.add_argument("--directory", type=Path, default=Path("certs"), metavar="DIR", help="(./certs)")
@@ -29,7 +27,6 @@ def define_certs(certs: Parser) -> None:
     days = number_between(1, 3_650)
     issue.add_argument("--days", type=days, default=365, metavar="N", help="how long it is valid (365)")
     issue.add_argument("--keep", action="store_true", help="do nothing if the certificate is there already")
-    issue.set_defaults(run=_issue)
 
 
 def _authority(arguments: argparse.Namespace) -> None:

@@ -48,12 +48,11 @@ def define_reset(reset: Parser) -> None:
 
 def define_clock(clock: Parser) -> None:
     """Define `trizone clock`."""
-    advance = clock.add_subparsers(required=True, metavar="ACTION").add_parser(
-        "advance", help="move it forward, and wait until items have expired and streams are trimmed"
+    advance = clock.add_subcommand(
+        "advance", "move it forward, and wait until items have expired and streams are trimmed", _advance
     )
     advance.add_argument("seconds", type=_duration, metavar="TIME", help="seconds, or a time such as 15m, 2h or 30d")
     _add_server_options(advance)
-    advance.set_defaults(run=_advance)
 
 
 def _add_server_options(command: Parser) -> None:

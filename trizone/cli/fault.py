@@ -36,8 +36,7 @@ _OPTIONS: dict[str, dict[str, Any]] = {
 
 def define_fault(fault: Parser) -> None:
     """Define `trizone fault`."""
-    actions = fault.add_subparsers(required=True, metavar="ACTION")
-    kinds = actions.add_parser("add", help="set a fault").add_subparsers(dest="kind", required=True, metavar="FAULT")
+    kinds = fault.add_subcommand("add", "set a fault", None).add_subparsers(dest="kind", required=True, metavar="FAULT")
     for name, kind in KINDS.items():
         add = kinds.add_parser(name, help=kind.summary, description=kind.summary)
         either = add.add_mutually_exclusive_group(required=True) if kind.either else add
@@ -54,15 +53,13 @@ def define_fault(fault: Parser) -> None:
         add_target(add, url=parse_endpoint)
         add.set_defaults(run=partial(_run, _add))
 
-    list_ = actions.add_parser("list", help="show the active faults")
+    list_ = fault.add_subcommand("list", "show the active faults", partial(_run, _list))
     list_.add_argument("--json", action="store_true", help="print JSON")
     add_target(list_, url=parse_endpoint)
-    list_.set_defaults(run=partial(_run, _list))
 
-    clear = actions.add_parser("clear", help="end one fault or all")
+    clear = fault.add_subcommand("clear", "end one fault or all", partial(_run, _clear))
     clear.add_argument("id", nargs="?", type=number_between(1, 10**17), metavar="ID", help="only this fault")
     add_target(clear)
-    clear.set_defaults(run=partial(_run, _clear))
 
 
 def _run(action: Callable[[RouterClient, argparse.Namespace], None], arguments: argparse.Namespace) -> None:

@@ -39,13 +39,11 @@ Action = Callable[[argparse.Namespace, Path], None]
 
 def define_key(key: Parser) -> None:
     """Define `trizone key`."""
-    actions = key.add_subparsers(dest="action", required=True, metavar="ACTION", parser_class=Parser)
 
     def add(name: str, action: Action, summary: str) -> Parser:
-        command = actions.add_parser(name, help=summary)
+        command = key.add_subcommand(name, summary, partial(_run, action))
         command.add_argument("--file", type=Path, metavar="FILE", help="the key file (that of the cluster)")
         add_target(command)
-        command.set_defaults(run=partial(_run, action))
         return command
 
     create = add("create", _create, "add a key, which tables name as alias/NAME; without a name, make a new --file")

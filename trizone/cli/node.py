@@ -7,7 +7,6 @@ import json
 import sys
 from dataclasses import asdict
 from pathlib import Path
-from typing import Any
 
 from trizone.cli.report import show_nodes
 from trizone.client import connect
@@ -18,26 +17,24 @@ from trizone.local.arguments import Parser
 
 def define_node(node: Parser) -> None:
     """Define `trizone node`."""
-    shared = argparse.ArgumentParser(add_help=False)
-    add_target(shared)
-    shared.add_argument("--json", action="store_true", help="for programs")
-
-    actions: Any = node.add_subparsers(dest="action", required=True, metavar="ACTION")
-    every = actions.add_parser("list", help="show all storage nodes", parents=[shared])
-    every.set_defaults(run=_manage)
     for action, text in (
+        ("list", "show all storage nodes"),
         ("drain", "move all replicas away from a node, leaders first"),
         ("undrain", "let a node keep what it holds after all, and get more"),
         ("remove", "forget a node that holds nothing; it never joins again under its id"),
     ):
-        command = actions.add_parser(action, help=text, parents=[shared])
-        command.add_argument("node", metavar="NODE", help="its name, or its id")
-        command.set_defaults(run=_manage)
-    _add_recover(actions)
+        command = node.add_subcommand(action, text, _manage)
+        add_target(command)
+        command.add_argument("--json", action="store_true", help="for programs")
+        if action != "list":
+            command.add_argument("node", metavar="NODE", help="its name, or its id")
+    _add_recover(node)
 
 
-def _add_recover(actions: Any) -> None:
-    recover = actions.add_parser("recover", help="let a stopped node's replicas go on alone: others are lost for good")
+def _add_recover(node: Parser) -> None:
+    recover = node.add_subcommand(
+        "recover", "let a stopped node's replicas go on alone: others are lost for good", _recover
+    )
     recover.add_argument("node", metavar="NODE", help="its name")
     recover.add_argument("--data", type=Path, metavar="DIR", default=DATA_DEFAULT, help="of trizone up (./data); or:")
     recover.add_argument("--config", metavar="FILE", action="append", default=[], help="the node's settings (TOML)")
@@ -54,7 +51,6 @@ def _add_recover(actions: Any) -> None:
         help="let a node start that has forgotten writes, as when all were restored from copies of different times",
     )
     recover.add_argument("--unsafe", action="store_true", help="do it, although acknowledged writes may be lost")
-    recover.set_defaults(run=_recover)
 
 
 def _recover(arguments: argparse.Namespace) -> None:

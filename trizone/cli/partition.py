@@ -18,8 +18,7 @@ from trizone.local.terminal import progress_bar
 
 def define_partition(partition: Parser) -> None:
     """Define `trizone partition`."""
-    actions = partition.add_subparsers(dest="action", required=True, metavar="ACTION")
-    split = actions.add_parser("split", help="split a table's largest partition in half, or one at a key")
+    split = partition.add_subcommand("split", "split a table's largest partition in half, or one at a key", _split)
     split.add_argument("table", metavar="TABLE", help="its name, or TABLE/INDEX for a global or vector index")
     split.add_argument(
         "--at",
@@ -30,7 +29,6 @@ def define_partition(partition: Parser) -> None:
     split.add_argument("--partition", type=number_between(1, 2**63), default=0, metavar="ID", help="split this one")
     split.add_argument("--no-wait", action="store_true", help="return once the split is ordered")
     add_target(split)
-    split.set_defaults(run=_split)
 
 
 def _split(arguments: argparse.Namespace) -> None:

@@ -9,28 +9,25 @@ import signal
 from pathlib import Path
 
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, number_between
+from trizone.local.arguments import Parser, port_number
 from trizone.local.terminal import print_table, printable
 from trizone.scenario.definition import read_scenario, shipped
 
 
 def define_scenario(scenario: Parser) -> None:
     """Define `trizone scenario`."""
-    actions = scenario.add_subparsers(required=True, metavar="ACTION")
 
-    run = actions.add_parser("run", help="run a program against a new cluster, and check what it saw")
+    run = scenario.add_subcommand("run", "run a program against a new cluster, and check what it saw", _run)
     run.add_argument("file", metavar="FILE", help="a scenario (TOML), or the name of a shipped one")
     run.add_argument("program", nargs="+", metavar="PROGRAM", help="after --: your program and its arguments")
     run.add_argument("--report", type=Path, metavar="FILE", help="where the report goes (./NAME-report.html)")
-    run.add_argument("--port", type=number_between(0, 65_535), default=0, help="the endpoint's port (a free one)")
+    run.add_argument("--port", type=port_number, default=0, help="the endpoint's port (a free one)")
     run.add_argument("--dynamodb-only", action="store_true", help="leave the endpoints of other AWS services alone")
-    run.set_defaults(run=_run)
 
-    actions.add_parser("list", help="list the shipped scenarios").set_defaults(run=_list)
+    scenario.add_subcommand("list", "list the shipped scenarios", _list)
 
-    show = actions.add_parser("show", help="print a shipped scenario, to start your own from")
+    show = scenario.add_subcommand("show", "print a shipped scenario, to start your own from", _show)
     show.add_argument("name", choices=shipped())
-    show.set_defaults(run=_show)
 
 
 def _run(arguments: argparse.Namespace) -> int:

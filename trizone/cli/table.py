@@ -13,22 +13,19 @@ from trizone.local.arguments import Parser
 
 def define_table(table: Parser) -> None:
     """Define `trizone table`."""
-    actions = table.add_subparsers(dest="action", required=True, metavar="ACTION")
-    throttle = actions.add_parser("throttle", help="turn throughput limits on or off for one table")
+    throttle = table.add_subcommand("throttle", "turn throughput limits on or off for one table", _throttle)
     throttle.add_argument("table", metavar="NAME")
     throttle.add_argument("mode", choices=("on", "off", "default"), help="default: follow the cluster's mode")
     add_target(throttle)
-    throttle.set_defaults(run=_throttle)
 
-    hot = actions.add_parser("hot", help="show the most used and most throttled keys of a table and its indexes")
+    hot = table.add_subcommand("hot", "show the most used and most throttled keys of a table and its indexes", _hot)
     hot.add_argument("table", metavar="NAME")
     hot.add_argument("--json", action="store_true", help="as JSON")
     add_target(hot, url=parse_endpoint)
-    hot.set_defaults(run=_hot)
 
-    add_file_commands(actions)
-    add_copy_command(actions)
-    add_backfill_command(actions)
+    add_file_commands(table)
+    add_copy_command(table)
+    add_backfill_command(table)
 
 
 def _throttle(arguments: argparse.Namespace) -> None:

@@ -19,7 +19,7 @@ from trizone.cluster.runtime import image
 from trizone.cluster.runtime.imports import without_garbage_collection
 from trizone.container.dynamodb_local import awaited_lines
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, byte_size, number_between, region_name, setting
+from trizone.local.arguments import Parser, byte_size, number_between, port_number, region_name, setting
 from trizone.local.ports import ALL_ADDRESSES, HOST
 
 NODES_PER_ZONE_MAX = 20
@@ -50,7 +50,7 @@ def define_container(container: Parser) -> None:
 def define_run(run: Parser) -> None:
     """Define `trizone run`."""
     run.add_argument("--isolate", action="store_true", help=ISOLATE_HELP)
-    run.add_argument("--port", type=number_between(0, 65_535), default=0, help="the endpoint's port (a free one)")
+    run.add_argument("--port", type=port_number, default=0, help="the endpoint's port (a free one)")
     run.add_argument("--region", type=region_name, help="the region of server and command (AWS_REGION, or us-east-1)")
     run.add_argument("--seed", type=Path, metavar="FOLDER", help="load its files into tables first")
     run.add_argument("--stack", type=Path, metavar="FILE", help="deploy this template first")
@@ -66,16 +66,12 @@ def _add_options(up: Parser) -> None:
     up.add_argument("--console", action="store_true", help="also serve the web console, for this machine's browsers")
     add_console_port(up)
     up.add_argument("--dax", action="store_true", help="also run a cache for DAX clients")
-    up.add_argument(
-        "--dax-port", type=number_between(0, 65_535), metavar="PORT", help="0: a free one (8111; with --port 0, 0)"
-    )
+    up.add_argument("--dax-port", type=port_number, metavar="PORT", help="0: a free one (8111; with --port 0, 0)")
     up.add_argument("--stack", type=Path, metavar="FILE", help="deploy this template at each start; it keeps all items")
     add_template_options(up)
     up.add_argument("--seed", type=Path, metavar="FOLDER", help="load its files into tables at the first start")
     up.add_argument("--append", action="store_true", help="let --seed write to tables that have items")
-    up.add_argument(
-        "--port", type=number_between(0, 65_535), default=8000, help="of the endpoint; 0: a free one (8000)"
-    )
+    up.add_argument("--port", type=port_number, default=8000, help="of the endpoint; 0: a free one (8000)")
     up.add_argument("--data", type=Path, metavar="DIR", help="where the cluster lives (./data)")
     up.add_argument(
         "--nodes-per-zone", type=number_between(1, NODES_PER_ZONE_MAX), metavar="N", help="may grow later (1)"
@@ -262,7 +258,7 @@ def add_console_port(command: Parser) -> None:
     """Add the option --console-port, which `trizone console` shares."""
     command.add_argument(
         "--console-port",
-        type=number_between(0, 65_535),
+        type=port_number,
         metavar="PORT",
         help="0: a free one (the endpoint's port plus 100, if that is free)",
     )

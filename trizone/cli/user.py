@@ -34,41 +34,35 @@ _HOURS = positive_number(36)
 
 def define_user(user: Parser) -> None:
     """Define `trizone user`."""
-    shared = argparse.ArgumentParser(add_help=False)
-    add_target(shared, config="a router's settings")
-    shared.add_argument("--key-file", type=Path, metavar="FILE", help="the key that encrypts secrets")
-    shared.add_argument("--json", action="store_true", help="for programs")
 
-    actions = user.add_subparsers(dest="action", required=True, metavar="ACTION")
-
-    def command(place: Any, name: str, run: Callable[[argparse.Namespace], None], text: str, *arguments: str) -> Any:
-        made = place.add_parser(name, help=text, parents=[shared])
-        for argument in arguments:
+    def command(group: Parser, name: str, run: Callable[[argparse.Namespace], None], text: str, *names: str) -> Parser:
+        made = group.add_subcommand(name, text, run)
+        add_target(made, config="a router's settings")
+        made.add_argument("--key-file", type=Path, metavar="FILE", help="the key that encrypts secrets")
+        made.add_argument("--json", action="store_true", help="for programs")
+        for argument in names:
             made.add_argument(argument, metavar=argument.upper())
-        made.set_defaults(run=run)
         return made
 
-    create = command(actions, "create", _create, "make a user, with an access key that is shown once", "name")
+    create = command(user, "create", _create, "make a user, with an access key that is shown once", "name")
     create.add_argument("--admin", action="store_true", help="who may do everything")
     create.add_argument("--no-key", action="store_true", help="without an access key")
-    command(actions, "list", _list, "show users, access keys and names of policies")
-    command(actions, "delete", _delete, "delete a user", "name")
-    session = command(actions, "session", _session, "make temporary credentials of a user", "name")
+    command(user, "list", _list, "show users, access keys and names of policies")
+    command(user, "delete", _delete, "delete a user", "name")
+    session = command(user, "session", _session, "make temporary credentials of a user", "name")
     session.add_argument("--hours", type=_HOURS, default=1.0, metavar="N", help="how long they are good (1)")
 
-    key = actions.add_parser("key", help="access keys")
-    keys = key.add_subparsers(dest="what", required=True, metavar="ACTION")
+    keys = user.add_subcommand("key", "access keys", None)
     command(keys, "create", _key_create, "make one more access key, which is shown once", "name")
-    command(keys, "disable", _change, "let it sign nothing until it is enabled", "name", "id")
-    command(keys, "enable", _change, "let it sign again", "name", "id")
-    command(keys, "delete", _change, "delete it", "name", "id")
+    command(keys, "disable", _key_switch, "let it sign nothing until it is enabled", "name", "id")
+    command(keys, "enable", _key_switch, "let it sign again", "name", "id")
+    command(keys, "delete", _key_delete, "delete it", "name", "id")
 
-    policy = actions.add_parser("policy", help="what a user may do")
-    policies = policy.add_subparsers(dest="what", required=True, metavar="ACTION")
+    policies = user.add_subcommand("policy", "what a user may do", None)
     put = command(policies, "put", _policy_put, "give a user a policy, or change it", "name", "policy")
     put.add_argument("file", metavar="FILE", help="the policy's document (JSON); - for standard input")
     command(policies, "show", _policy_show, "print a policy's document", "name", "policy")
-    command(policies, "delete", _change, "take a policy away", "name", "policy")
+    command(policies, "delete", _policy_delete, "take a policy away", "name", "policy")
 
 
 # --- users ---
@@ -130,16 +124,17 @@ def _key_create(arguments: argparse.Namespace) -> None:
     _show_key(arguments, shown)
 
 
-def _change(arguments: argparse.Namespace) -> None:
+def _key_switch(arguments: argparse.Namespace) -> None:
+    is_disabled = arguments.action == "disable"
+    _users(arguments).change(arguments.name, lambda user: with_key_disabled(user, arguments.id, is_disabled))
 
-    def changed(user: User) -> User:
-        if arguments.action == "policy":
-            return without_policy(user, arguments.policy)
-        if arguments.what == "delete":
-            return without_key(user, arguments.id)
-        return with_key_disabled(user, arguments.id, arguments.what == "disable")
 
-    _users(arguments).change(arguments.name, changed)
+def _key_delete(arguments: argparse.Namespace) -> None:
+    _users(arguments).change(arguments.name, lambda user: without_key(user, arguments.id))
+
+
+def _policy_delete(arguments: argparse.Namespace) -> None:
+    _users(arguments).change(arguments.name, lambda user: without_policy(user, arguments.policy))
 
 
 def _policy_put(arguments: argparse.Namespace) -> None:

@@ -7,6 +7,7 @@ import re
 import sys
 from collections.abc import Callable
 from contextlib import suppress
+from functools import cached_property
 from typing import Any, NoReturn
 
 from trizone.cluster.runtime.text_files import closest, suggestion
@@ -29,6 +30,16 @@ class Parser(argparse.ArgumentParser):
     It uses three private members of argparse, which has no public way to list a parser's options, to choose among the
     matches of an abbreviation, or to learn which value was not a valid choice. Our tests check all three.
     """
+
+    def add_subcommand(self, name: str, summary: str, run: Callable[[argparse.Namespace], int | None] | None) -> Parser:
+        """Add a subcommand, whose name the parsed arguments get as `action`. `run` is None if it has its own."""
+        command = self._subcommands.add_parser(name, help=summary)
+        command.set_defaults(run=run)
+        return command
+
+    @cached_property
+    def _subcommands(self) -> argparse._SubParsersAction[Parser]:
+        return self.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     def error(self, message: str, meant: str | None = None) -> NoReturn:
         """Print the error and exit."""
@@ -84,6 +95,10 @@ def positive_number(high: float) -> Callable[[str], float]:
         raise argparse.ArgumentTypeError(f"{text!r} is not a number above 0 and up to {high:,.0f}")
 
     return number
+
+
+port_number = number_between(0, 65_535)
+"""The argument type of a port to listen on, where 0 means a free one."""
 
 
 def byte_size(text: str) -> int:

@@ -11,9 +11,9 @@ from trizone.local.arguments import Parser, number_between, region_name
 SEGMENTS_MAX = 256
 
 
-def add_backfill_command(actions: argparse._SubParsersAction[Parser]) -> None:
+def add_backfill_command(table: Parser) -> None:
     """Add `backfill` to `trizone table`."""
-    command = actions.add_parser("backfill", help="change the items of a table while its application runs")
+    command = table.add_subcommand("backfill", "change the items of a table while its application runs", _backfill)
     add, units = command.add_argument, number_between(1, 10**9)
     add("table", metavar="TABLE")
     change = command.add_mutually_exclusive_group(required=True)
@@ -35,7 +35,6 @@ def add_backfill_command(actions: argparse._SubParsersAction[Parser]) -> None:
     signer.add_argument("--profile", metavar="NAME", help="sign with an AWS profile")
     signer.add_argument("--aws", action="store_true", help="or: with the AWS SDK's credentials, for any --endpoint")
     add_target(command)
-    command.set_defaults(run=_backfill)
 
 
 def _backfill(arguments: argparse.Namespace) -> int:

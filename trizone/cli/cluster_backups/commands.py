@@ -15,14 +15,16 @@ from trizone.local.arguments import Parser
 CLOCKS_DIFFER_S = 60
 
 
-def add_backup_commands(actions: argparse._SubParsersAction[Parser]) -> None:
+def add_backup_commands(cluster: Parser) -> None:
     """Add `backup` and `restore` to `trizone cluster`."""
-    backup = actions.add_parser("backup", help="back up all tables, users and policies to the archive")
+    backup = cluster.add_subcommand(
+        "backup", "back up all tables, users and policies to the archive", _back_up_or_restore
+    )
     choice = backup.add_mutually_exclusive_group()
     choice.add_argument("name", nargs="?", type=_name, help="of the backup (the date and time)")
     choice.add_argument("--list", action="store_true", help="show what the archive can restore")
     choice.add_argument("--delete", type=_full_name, metavar="NAME", help="delete a backup; CLUSTER/NAME for another's")
-    restore = actions.add_parser("restore", help="fill a new cluster from the archive")
+    restore = cluster.add_subcommand("restore", "fill a new cluster from the archive", _back_up_or_restore)
     restore.add_argument("name", nargs="?", type=_full_name, help="a backup's NAME or CLUSTER/NAME (the latest state)")
     restore.add_argument("--time", type=_time, help="restore the tables as of this time, such as 2026-12-25T14:30:00Z")
     keys = restore.add_mutually_exclusive_group()
@@ -30,13 +32,11 @@ def add_backup_commands(actions: argparse._SubParsersAction[Parser]) -> None:
     keys.add_argument("--without-keys", action="store_true", help="restore users without their access keys")
     for parser in (backup, restore):
         add_target(parser, config="a router's settings")
-        parser.set_defaults(run=_back_up_or_restore)
 
 
 def define_archive(archive: Parser) -> None:
     """Add the arguments of `trizone archive`."""
-    actions = archive.add_subparsers(dest="action", required=True, metavar="ACTION", parser_class=Parser)
-    verify = actions.add_parser("verify", help="show what can be restored, and each missing or damaged object")
+    verify = archive.add_subcommand("verify", "show what can be restored, and each missing or damaged object", _verify)
     verify.add_argument("--read-data", action="store_true", help="read every object and check its checksums")
     verify.add_argument("--archive", metavar="URL", help="check all of this archive or folder, without a cluster")
     verify.add_argument(
@@ -44,14 +44,12 @@ def define_archive(archive: Parser) -> None:
     )
     verify.add_argument("--json", action="store_true", help="for programs")
     add_target(verify, url=_endpoint)
-    verify.set_defaults(run=_verify)
 
 
-def _back_up_or_restore(arguments: argparse.Namespace) -> int:
+def _back_up_or_restore(arguments: argparse.Namespace) -> None:
     from trizone.cli.cluster_backups.backup_commands import run
 
     asyncio.run(run(arguments))
-    return 0
 
 
 def _verify(arguments: argparse.Namespace) -> int:

@@ -18,9 +18,8 @@ SCALE_MAX = 1e9
 
 def define_design(design: Parser) -> None:
     """Define `trizone design`."""
-    actions = design.add_subparsers(dest="action", required=True, metavar="ACTION", parser_class=Parser)
 
-    init = actions.add_parser("init", help="write a design file from a model, a template or live tables")
+    init = design.add_subcommand("init", "write a design file from a model, a template or live tables", _init)
     init.add_argument(
         "source", type=Path, nargs="?", metavar="SOURCE", help=f"a NoSQL Workbench model, a schema file, {FILE_HELP}"
     )
@@ -29,23 +28,22 @@ def define_design(design: Parser) -> None:
     init.add_argument("--force", action="store_true", help="replace FILE if it exists")
     add_template_options(init)
     add_target(init)
-    init.set_defaults(run=_init)
 
-    check = actions.add_parser("check", help="run a design file's access patterns on a temporary cluster")
+    check = design.add_subcommand("check", "run a design file's access patterns on a temporary cluster", _check)
     check.add_argument("file", type=Path, metavar="FILE", help="the design (TOML)")
     check.add_argument("--load", action="store_true", help="also run the patterns' rates under DynamoDB's limits")
     check.add_argument("--seconds", type=number_between(2, 600), metavar="N", help=f"of --load ({LOAD_S})")
     _add_report_options(check)
-    check.set_defaults(run=_check)
 
-    advise = actions.add_parser("advise", help="make the same report from the requests of a cluster or a program")
+    advise = design.add_subcommand(
+        "advise", "make the same report from the requests of a cluster or a program", _advise
+    )
     advise.add_argument("program", nargs="*", metavar="COMMAND", help="after --: run this against a temporary cluster")
     advise.add_argument("--seconds", type=number_between(1, 10**7), metavar="N", help="watch so long (until Ctrl-C)")
     advise.add_argument("--scale", type=positive_number(SCALE_MAX), metavar="N", help="multiply the observed rates")
     advise.add_argument("--prices", type=Path, metavar="FILE", help="a TOML file with [prices], such as a design")
     _add_report_options(advise)
     add_target(advise)
-    advise.set_defaults(run=_advise)
 
 
 def _add_report_options(action: Parser) -> None:

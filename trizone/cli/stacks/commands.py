@@ -16,11 +16,10 @@ DELETE_ITEMS: Final = "--delete-items"
 
 def define_stack(stack: Parser) -> None:
     """Define `trizone stack`."""
-    actions = stack.add_subparsers(dest="action", required=True, metavar="ACTION")
-    deploy = actions.add_parser("deploy", help="show what a template changes, and apply it")
-    plan = actions.add_parser("plan", help="only show what a template changes")
-    list_ = actions.add_parser("list", help="show all stacks")
-    delete = actions.add_parser("delete", help="delete a stack, and the tables that it does not retain")
+    deploy = stack.add_subcommand("deploy", "show what a template changes, and apply it", _run)
+    plan = stack.add_subcommand("plan", "only show what a template changes", _run)
+    list_ = stack.add_subcommand("list", "show all stacks", _run)
+    delete = stack.add_subcommand("delete", "delete a stack, and the tables that it does not retain", _run)
     for each in (deploy, plan):
         each.add_argument("stack", type=Path, metavar="FILE", help=FILE_HELP)
         add_template_options(each)
@@ -35,7 +34,6 @@ def define_stack(stack: Parser) -> None:
         options.add_argument("--json", action="store_true", help="print JSON")
     for each in (deploy, plan, list_, delete):
         add_target(each, url=parse_endpoint if each is list_ else None)
-    stack.set_defaults(run=_run)
 
 
 def _run(arguments: argparse.Namespace) -> None:

@@ -14,20 +14,20 @@ from trizone.local.progress import print_progress
 from trizone.local.terminal import counted, printable
 
 
-def add_file_commands(actions: argparse._SubParsersAction[Parser]) -> None:
+def add_file_commands(table: Parser) -> None:
     """Add `export` and `import` to `trizone table`."""
-    export = actions.add_parser("export", help="write a table's items, schema, tags and time to live to a folder")
+    export = table.add_subcommand("export", "write a table's items, schema, tags and time to live to a folder", _export)
     export.add_argument("name", metavar="NAME", help="the table")
     export.add_argument("folder", type=Path, metavar="FOLDER", help="it gets the layout of a DynamoDB export")
     export.add_argument("--format", choices=("json", "ion"), default="json", help="of the data files (json)")
     add_target(export, url=parse_endpoint)
-    export.set_defaults(run=_export)
 
-    load = actions.add_parser("import", help="create tables from an export, a model, or CSV, JSON, Ion or Excel files")
+    load = table.add_subcommand(
+        "import", "create tables from an export, a model, or CSV, JSON, Ion or Excel files", _import
+    )
     load.add_argument("folder", type=Path, metavar="FOLDER", help="a folder, an archive or one file")
     add_import_flags(load)
     add_target(load, url=parse_endpoint)
-    load.set_defaults(run=_import)
 
 
 def _export(arguments: argparse.Namespace) -> None:

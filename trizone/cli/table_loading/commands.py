@@ -15,9 +15,9 @@ REMOTE_READ_UNITS = 100
 """The default limit for a source that may serve an application, and may cost money."""
 
 
-def add_copy_command(actions: argparse._SubParsersAction[Parser]) -> None:
+def add_copy_command(table: Parser) -> None:
     """Add `copy` to `trizone table`."""
-    copy = actions.add_parser("copy", help="copy tables with their schemas from another DynamoDB endpoint")
+    copy = table.add_subcommand("copy", "copy tables with their schemas from another DynamoDB endpoint", _copy)
     copy.add_argument("tables", nargs="*", metavar="TABLE", help="the source's tables (all)")
     copy.add_argument("--from", dest="source", type=_source, required=True, metavar="URL", help="it is only read")
     copy.add_argument("--from-region", type=region_name, metavar="REGION", help="(the URL's, AWS_REGION or us-east-1)")
@@ -36,7 +36,6 @@ def add_copy_command(actions: argparse._SubParsersAction[Parser]) -> None:
         help=f"per second; 0: no limit (none for a local URL, else {REMOTE_READ_UNITS})",
     )
     add_target(copy)
-    copy.set_defaults(run=_copy)
 
 
 def _source(text: str) -> Endpoint:

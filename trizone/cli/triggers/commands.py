@@ -37,21 +37,19 @@ def _variable(text: str) -> tuple[str, str]:
 
 def define_trigger(trigger: Parser) -> None:
     """Define `trizone trigger`."""
-    actions = trigger.add_subparsers(dest="action", required=True, metavar="ACTION")
-    _add_run(actions.add_parser("run", help="call a Python or Node handler with a table's changes, until Ctrl-C"))
+    _add_run(trigger.add_subcommand("run", "call a Python or Node handler with a table's changes, until Ctrl-C", _run))
 
-    list_ = actions.add_parser("list", help="show all mappings, with their lag and last error")
+    list_ = trigger.add_subcommand("list", "show all mappings, with their lag and last error", _manage)
     add_target(list_, url=parse_endpoint)
-    failures = actions.add_parser("failures", help="show the records that mappings have dropped, newest first")
+    failures = trigger.add_subcommand("failures", "show the records that mappings have dropped, newest first", _manage)
     failures.add_argument("name", nargs="?", metavar="TABLE", help="only this table's, or a mapping's UUID")
-    delete = actions.add_parser("delete", help="delete a mapping, with its checkpoint and failure records")
+    delete = trigger.add_subcommand("delete", "delete a mapping, with its checkpoint and failure records", _manage)
     delete.add_argument("name", metavar="TABLE", help="its table, or its UUID")
     for each in (failures, delete):
         each.add_argument("--function", metavar="NAME", help="only the mapping to this function")
         add_target(each)
     for each in (list_, failures):
         each.add_argument("--json", action="store_true", help="print JSON")
-    trigger.set_defaults(run=_manage)
 
 
 def _manage(arguments: argparse.Namespace) -> None:
@@ -89,4 +87,3 @@ def _add_run(run: argparse.ArgumentParser) -> None:
         mapping.add_argument(flag, default=argparse.SUPPRESS, **options)
     add_template_options(run)
     add_target(run)
-    run.set_defaults(run=_run)

@@ -1,7 +1,5 @@
 """The requests and commands that the console's forms make."""
 
-import argparse
-
 import pytest
 
 from trizone.cli.fault import define_fault
@@ -16,6 +14,7 @@ from trizone.console.model.item_actions import search_vectors
 from trizone.console.model.request_tail import RECORDS_KEPT, RequestTail
 from trizone.console.model.templates import terraform
 from trizone.console.model.values import value_text
+from trizone.local.arguments import Parser
 
 SAMPLES = {"Table": "-orders", "Delay": "1.5", "Lag": "2", "Node": "a", "Zone": "z", "Next": "3", "Direction": "in"}
 TABLE = forms.new_table("t", "", "pk", "S", "", "S", "PROVISIONED", "5", "7", [], []).result
@@ -31,7 +30,7 @@ def test_the_shown_command_means_the_fault_that_is_sent(kind, seconds):
     form = cluster_forms.add_fault(kind, {})
     values = SAMPLES | {"Seconds": seconds} | ({"Node": ""} if KINDS[kind].either else {})
     action = filled(form, values, *([("pk", "a=b")] for _ in form.groups))
-    parser = argparse.ArgumentParser()
+    parser = Parser()
     define_fault(parser.add_subparsers().add_parser("fault"))
     parsed = vars(parser.parse_args(action.words))
     parsed["key"] = dict(parsed.get("key") or ()) or None
