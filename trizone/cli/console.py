@@ -8,7 +8,7 @@ import os
 
 from trizone.cli.up import add_console_port
 from trizone.client import connect
-from trizone.client.target import add_target, locate, parse_endpoint
+from trizone.client.target import add_target, client_for, parse_endpoint
 from trizone.console.session import ConsoleSession
 from trizone.errors import ClientError
 from trizone.launcher.console import ConsoleListener, check_installed
@@ -24,7 +24,7 @@ def define_console(console: Parser) -> None:
 
 def _console(arguments: argparse.Namespace) -> None:
     check_installed()
-    client = connect(locate(arguments))
+    client = client_for(arguments)
     os.environ.update(client.router.variables)  # sessions, their child processes and copied commands need them
     endpoint = connect(client.endpoint()).router.probe()
     region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION") or "us-east-1"

@@ -9,9 +9,8 @@ from typing import Any
 
 import msgspec
 
-from trizone.client import connect
 from trizone.client.router_client import RouterClient
-from trizone.client.target import add_target, locate, parse_endpoint
+from trizone.client.target import add_target, client_for, parse_endpoint
 from trizone.cluster.faults.model import DEFAULT_SECONDS, KINDS, OPTION_HELP, REQUEST_KINDS, FaultError
 from trizone.errors import ClientError, CommandError
 from trizone.local.arguments import Parser, number_between
@@ -63,7 +62,7 @@ def define_fault(fault: Parser) -> None:
 
 
 def _run(action: Callable[[RouterClient, argparse.Namespace], None], arguments: argparse.Namespace) -> None:
-    router = connect(locate(arguments)).router
+    router = client_for(arguments).router
     try:
         action(router, arguments)
     except (FaultError, ClientError) as error:

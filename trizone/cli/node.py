@@ -9,8 +9,7 @@ from dataclasses import asdict
 from pathlib import Path
 
 from trizone.cli.report import show_nodes
-from trizone.client import connect
-from trizone.client.target import DATA_DEFAULT, add_target, locate
+from trizone.client.target import DATA_DEFAULT, add_target, client_for
 from trizone.cluster.clients.commands import ManageNodes
 from trizone.local.arguments import Parser
 
@@ -61,7 +60,7 @@ def _recover(arguments: argparse.Namespace) -> None:
 
 def _manage(arguments: argparse.Namespace) -> None:
     command = ManageNodes() if arguments.action == "list" else ManageNodes(arguments.action, arguments.node)
-    nodes, note = connect(locate(arguments)).run(command)
+    nodes, note = client_for(arguments).run(command)
     if note:
         print(note, file=sys.stderr)
     if arguments.json:

@@ -5,8 +5,7 @@ from __future__ import annotations
 import argparse
 import json
 
-from trizone.client import connect
-from trizone.client.target import add_target, locate
+from trizone.client.target import add_target, client_for
 from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.catalog.splits import SplitDetail
 from trizone.cluster.clients.commands import SplitPartition
@@ -32,10 +31,8 @@ def define_partition(partition: Parser) -> None:
 
 
 def _split(arguments: argparse.Namespace) -> None:
-    command, client = (
-        SplitPartition(arguments.table, _key(arguments.at), arguments.partition),
-        connect(locate(arguments)),
-    )
+    command = SplitPartition(arguments.table, _key(arguments.at), arguments.partition)
+    client = client_for(arguments)
     job_id, note = client.run(command), ""
     if arguments.no_wait:
         print(f"The split is the job {job_id}; trizone jobs shows its progress.")

@@ -10,8 +10,7 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
-from trizone.client import connect
-from trizone.client.target import add_target, locate, parse_endpoint
+from trizone.client.target import add_target, client_for, parse_endpoint
 from trizone.local.arguments import Parser
 from trizone.local.terminal import RED, Styled, print_table, printable
 
@@ -40,19 +39,19 @@ def define_regions(regions: Parser) -> None:
 
 
 def _status(arguments: argparse.Namespace) -> int:
-    return show_status(connect(locate(arguments)).links(), as_json=arguments.json, details=arguments.details)
+    return show_status(client_for(arguments).links(), as_json=arguments.json, details=arguments.details)
 
 
 def _detach(arguments: argparse.Namespace) -> None:
     from trizone.cli.region_detaching import detach
 
-    detach(connect(locate(arguments)), arguments.table, unsafe=arguments.unsafe)
+    detach(client_for(arguments), arguments.table, unsafe=arguments.unsafe)
 
 
 def _compare(arguments: argparse.Namespace) -> int:
     """Compare the table in all regions, and return 0 if all regions match or were repaired."""
     lines, failed, rows = [], False, []
-    for region, reply in connect(locate(arguments)).compare(arguments.table).items():
+    for region, reply in client_for(arguments).compare(arguments.table).items():
         if reply.error:
             failed = True
             lines.append(f"{region}: {reply.error}.")

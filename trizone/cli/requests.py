@@ -11,9 +11,8 @@ from typing import NoReturn
 
 import msgspec
 
-from trizone.client import connect
 from trizone.client.router_client import RouterClient
-from trizone.client.target import add_target, locate, parse_endpoint
+from trizone.client.target import add_target, client_for, parse_endpoint
 from trizone.cluster.monitoring.request_feed import PATH, FeedPage, RequestRecord
 from trizone.errors import ClientError
 from trizone.local.arguments import Parser
@@ -68,7 +67,7 @@ class Watcher:
 
 def _watch(arguments: argparse.Namespace) -> NoReturn:
     """Print requests until interrupted. Raises ClientError if a router refuses the first poll."""
-    watchers = [Watcher(router) for router in connect(locate(arguments)).routers]
+    watchers = [Watcher(router) for router in client_for(arguments).routers]
     print("Watching requests; Ctrl-C stops.", file=sys.stderr)
     if not arguments.json:
         print(_LINE.format("time", "operation", "table", "status", "ms", "error"))

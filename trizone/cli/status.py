@@ -7,9 +7,8 @@ from dataclasses import replace
 
 from trizone.cli.job_report import RegionJobs, show_jobs, watch_jobs
 from trizone.cli.report import show, show_tables
-from trizone.client import connect
 from trizone.client.status_model import PartitionStatus, Status
-from trizone.client.target import add_target, locate, parse_endpoint
+from trizone.client.target import add_target, client_for, parse_endpoint
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser
@@ -44,7 +43,7 @@ def _add_shared_options(command: Parser) -> None:
 
 def _read(arguments: argparse.Namespace) -> list[Status]:
     """Return the cluster's status, or each running region's for the data directory of `trizone up --regions`."""
-    client = connect(locate(arguments))
+    client = client_for(arguments)
     return [each.status() for each in ([client] if arguments.json else client.regions())]  # JSON is of one cluster
 
 

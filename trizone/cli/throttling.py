@@ -8,8 +8,7 @@ from typing import get_args
 
 import msgspec
 
-from trizone.client import connect
-from trizone.client.target import add_target, locate
+from trizone.client.target import add_target, client_for
 from trizone.cluster.clients.commands import ThrottleTable, Throttling
 from trizone.cluster.monitoring.hot_keys import HotKey, HotKeys
 from trizone.dynamo.throughput_limits import Mode
@@ -26,20 +25,20 @@ def define_throttling(command: Parser) -> None:
 
 
 def _switch(arguments: argparse.Namespace) -> None:
-    mode, tables = connect(locate(arguments)).run(Throttling(arguments.mode))
+    mode, tables = client_for(arguments).run(Throttling(arguments.mode))
     print(f"Throttling: {mode}", *sorted(f"Table {name}: {switch}" for name, switch in tables.items()), sep="\n")
 
 
 def throttle_table(arguments: argparse.Namespace) -> None:
     """Turn the throughput limits of one table on or off."""
-    is_throttled = connect(locate(arguments)).run(ThrottleTable(arguments.table, arguments.mode))
+    is_throttled = client_for(arguments).run(ThrottleTable(arguments.table, arguments.mode))
     print(f"Throttling is {'on' if is_throttled else 'off'} for table {arguments.table}.")
 
 
 def show_hot_keys(arguments: argparse.Namespace) -> None:
     """Print the most used and most throttled keys of a table and its indexes."""
     table = arguments.table
-    found = connect(locate(arguments)).router.hot_keys(table)
+    found = client_for(arguments).router.hot_keys(table)
     if not found:
         raise CommandError(f"There is no table {table!r}.", code=1)
     if arguments.json:

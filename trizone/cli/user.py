@@ -11,8 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from trizone.client import connect
-from trizone.client.target import add_target, locate, target_options
+from trizone.client.target import add_target, client_for, target_options
 from trizone.client.users import NewKey, UsersClient
 from trizone.cluster.runtime.text_files import TextError, decode_text
 from trizone.dynamo.access.user import (
@@ -142,7 +141,7 @@ def _policy_put(arguments: argparse.Namespace) -> None:
 
     document = read_policy(arguments.file)
     _users(arguments).change(arguments.name, lambda user: with_policy(user, arguments.policy, document))
-    settings = connect(locate(arguments)).router_settings
+    settings = client_for(arguments).router_settings
     for warning in policy_warnings(document, settings.account_id, {settings.region, *settings.regions}):
         print(f"Warning: {warning}", file=sys.stderr)
 
@@ -172,7 +171,7 @@ def _policy_show(arguments: argparse.Namespace) -> None:
 
 
 def _users(arguments: argparse.Namespace) -> UsersClient:
-    return connect(locate(arguments)).users(arguments.key_file)
+    return client_for(arguments).users(arguments.key_file)
 
 
 def _show_key(arguments: argparse.Namespace, key: NewKey | None) -> None:

@@ -9,9 +9,8 @@ from typing import Final
 from trizone.backup.backup import create_backup, delete_backup, list_backups
 from trizone.backup.copies import CatalogFile, shown_time
 from trizone.backup.restore import Outcome, RestoreOptions, restore_cluster
-from trizone.client import connect
 from trizone.client.cluster_client import ClusterClient
-from trizone.client.target import locate
+from trizone.client.target import client_for
 from trizone.errors import CommandError
 from trizone.local.progress import ProgressEvent, print_progress, warn
 from trizone.local.terminal import counted, print_table
@@ -24,7 +23,7 @@ _FAILURES: Final[dict[Outcome, str]] = {
 
 async def run(arguments: argparse.Namespace) -> None:
     """Run either command. Raises CommandError and ClientError."""
-    client = connect(locate(arguments))
+    client = client_for(arguments)
     if arguments.action == "restore":
         options = RestoreOptions(arguments.name, arguments.time, arguments.key_file, arguments.without_keys)
         await _restore(client, options)

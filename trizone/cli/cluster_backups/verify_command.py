@@ -15,7 +15,7 @@ from typing import Any, Final
 from trizone.backup.copies import exact_time
 from trizone.backup.verify import ArchiveTarget, Finding, Report, running_target, verify_archives
 from trizone.client import connect
-from trizone.client.target import DATA_DEFAULT, Endpoint, SettingsFiles, locate
+from trizone.client.target import DATA_DEFAULT, Endpoint, SettingsFiles, client_for
 from trizone.cluster.archive.manifest import Period
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.configuration import environment_values
@@ -63,7 +63,7 @@ def _url(archive: str) -> str:
 
 
 def _surveys(arguments: argparse.Namespace) -> list[tuple[Settings, Survey]]:
-    client = connect(locate(arguments))
+    client = client_for(arguments)
     if isinstance(client.target, Endpoint):
         return [(_plain_settings([]), client.survey())]
     regions = client.regions()

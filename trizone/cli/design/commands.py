@@ -7,8 +7,7 @@ import logging
 from pathlib import Path
 
 from trizone.cli.stacks.commands import FILE_HELP, add_template_options
-from trizone.client import connect
-from trizone.client.target import DATA_DEFAULT, add_target, locate
+from trizone.client.target import DATA_DEFAULT, add_target, client_for
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser, number_between, positive_number
 
@@ -85,7 +84,7 @@ def _advise(arguments: argparse.Namespace) -> int:
     options = AdviceOptions(read_prices(arguments.prices), arguments.scale, arguments.strict, arguments.json)
     if arguments.program:
         return advise_on_command(arguments.program, options)
-    return advise_on_cluster(connect(locate(arguments)).routers, arguments.seconds, options)
+    return advise_on_cluster(client_for(arguments).routers, arguments.seconds, options)
 
 
 def _names_a_cluster(arguments: argparse.Namespace) -> bool:

@@ -14,9 +14,8 @@ from pathlib import Path
 import msgspec
 
 from trizone.cli.design.sources import FileSource, live_table
-from trizone.client import connect
 from trizone.client.stacks import StackSource
-from trizone.client.target import locate
+from trizone.client.target import client_for
 from trizone.cluster.system.files import sync_file
 from trizone.design.drafts.draft import TABLES_MAX, Draft, TableSource
 from trizone.design.file.reading import FILE_BYTES_MAX
@@ -64,7 +63,7 @@ def _tables(arguments: argparse.Namespace) -> tuple[list[TableSource], bool]:
         return source.tables(), source.incomplete
     if arguments.name or arguments.parameter or arguments.stage or arguments.cdk_stack:
         raise CommandError("--name, --parameter, --stage and --cdk-stack are for a template, not for --table.")
-    with connect(locate(arguments)).api() as client:
+    with client_for(arguments).api() as client:
         return [live_table(client, name) for name in dict.fromkeys(arguments.table)], False
 
 

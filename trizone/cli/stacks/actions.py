@@ -14,10 +14,9 @@ from itertools import chain, count
 from typing import TextIO
 
 from trizone.cli.stacks.commands import DELETE_ITEMS
-from trizone.client import connect
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import ItemsAtRiskError, PlannedChange, ProposedChanges, StackClient, StackSource
-from trizone.client.target import locate
+from trizone.client.target import client_for
 from trizone.errors import CommandError, RefusedError
 from trizone.local.terminal import counted, print_table, printable
 from trizone.stacks import DeployedStack
@@ -189,6 +188,6 @@ def _advice() -> Iterator[None]:
 
 
 def _client(arguments: argparse.Namespace, report: Callable[[str], None]) -> StackClient:
-    router = connect(locate(arguments)).router
+    router = client_for(arguments).router
     router.probe()
     return StackClient(router, report)

@@ -6,8 +6,7 @@ import argparse
 from pathlib import Path
 from typing import Final
 
-from trizone.client import connect
-from trizone.client.target import add_target, locate, parse_endpoint
+from trizone.client.target import add_target, client_for, parse_endpoint
 from trizone.loading.flags import add_import_flags, options_from
 from trizone.local.arguments import Parser
 from trizone.local.progress import print_progress
@@ -34,7 +33,7 @@ def _export(arguments: argparse.Namespace) -> None:
     from trizone.loading.exporting import export_table
 
     export_format: Final = "ION" if arguments.format == "ion" else "DYNAMODB_JSON"
-    with connect(locate(arguments)).api() as client:
+    with client_for(arguments).api() as client:
         result = export_table(client, arguments.name, arguments.folder, export_format, print_progress)
     print(printable(f"Exported {counted(result.items, 'item')} of {result.table} to {result.folder}"))
 
@@ -42,7 +41,7 @@ def _export(arguments: argparse.Namespace) -> None:
 def _import(arguments: argparse.Namespace) -> int:
     from trizone.loading.importing import import_path
 
-    with connect(locate(arguments)).api() as client:
+    with client_for(arguments).api() as client:
         result = import_path(client, arguments.folder, options_from(arguments), print_progress)
     for table in result.tables:
         print(table.summary())

@@ -6,8 +6,7 @@ import argparse
 import signal
 from contextlib import closing
 
-from trizone.client import connect
-from trizone.client.target import Endpoint, add_target, locate, parse_endpoint
+from trizone.client.target import Endpoint, add_target, client_for, parse_endpoint
 from trizone.local.arguments import Parser, number_between, region_name
 from trizone.local.progress import print_progress
 
@@ -58,7 +57,7 @@ def _copy(arguments: argparse.Namespace) -> None:
     if units is None:
         units = 0 if is_local(endpoint.host) else REMOTE_READ_UNITS
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that it says how far it came
-    with connect(locate(arguments)).api() as client:
+    with client_for(arguments).api() as client:
         identity = identity_for(
             endpoint, arguments.from_region, arguments.from_key, arguments.from_profile, aws=arguments.aws
         )

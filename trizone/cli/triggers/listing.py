@@ -7,9 +7,8 @@ import json
 import time
 from typing import Any
 
-from trizone.client import connect
 from trizone.client.mappings import MappingClient
-from trizone.client.target import locate
+from trizone.client.target import client_for
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.handlers.attachment import function_of, table_of
@@ -18,7 +17,7 @@ from trizone.local.terminal import RED, YELLOW, Styled, print_table
 
 def list_mappings(arguments: argparse.Namespace) -> None:
     """Print all mappings. With --json, each has Lambda's members and those of its status."""
-    with connect(locate(arguments)).api() as router:
+    with client_for(arguments).api() as router:
         client, found = MappingClient(router), []
         for mapping in _selected(client):
             try:
@@ -37,7 +36,7 @@ def list_mappings(arguments: argparse.Namespace) -> None:
 
 def list_failures(arguments: argparse.Namespace) -> None:
     """Print the records that mappings have dropped. With --json, they are as Lambda sends them to a destination."""
-    with connect(locate(arguments)).api() as router:
+    with client_for(arguments).api() as router:
         client = MappingClient(router)
         mappings = _selected(client, arguments.name, arguments.function)
         found = [(mapping, failure) for mapping in mappings for failure in client.failures(mapping["UUID"])]
@@ -53,7 +52,7 @@ def list_failures(arguments: argparse.Namespace) -> None:
 
 def delete_mapping(arguments: argparse.Namespace) -> None:
     """Delete the one mapping that the options name."""
-    with connect(locate(arguments)).api() as router:
+    with client_for(arguments).api() as router:
         client = MappingClient(router)
         mapping, *others = found = _selected(client, arguments.name, arguments.function)
         if others:
