@@ -84,8 +84,6 @@ def _list(router: RouterClient, arguments: argparse.Namespace) -> None:
     found = router.faults("GET")
     if arguments.json:
         print(msgspec.json.format(msgspec.json.encode(found)).decode())
-    elif not found:
-        print("No fault is set.")
     else:
         rows = [
             (
@@ -96,7 +94,7 @@ def _list(router: RouterClient, arguments: argparse.Namespace) -> None:
             )
             for each in found
         ]
-        print_table(("id", "fault", "hits", "ends in"), rows)
+        print_table(("id", "fault", "hits", "ends in"), rows, if_empty="No fault is set.")
 
 
 def _clear(router: RouterClient, arguments: argparse.Namespace) -> None:

@@ -13,6 +13,7 @@ from trizone.local.terminal import GREEN, RED, YELLOW, Styled, print_table, prog
 ENDED_SHOWN = 10
 WATCH_INTERVAL_S = 1.0
 _COLOURS = {"RUNNING": YELLOW, "COMPLETED": GREEN, "FAILED": RED}
+_COLUMNS = ("job", "kind", "subject", "state", "progress", "seconds", "note")
 _CLEAR_SCREEN = "\x1b[H\x1b[J"
 
 RegionJobs = Mapping[str, Mapping[str, Job]]
@@ -29,10 +30,7 @@ def show_jobs(regions: RegionJobs, *, as_json: bool, everything: bool) -> None:
         if len(regions) > 1:
             print(f"region {region}")
         shown = ordered if everything else ordered[: sum(job.running for job in jobs.values()) + ENDED_SHOWN]
-        if shown:
-            print_table(("job", "kind", "subject", "state", "progress", "seconds", "note"), _rows(shown))
-        else:
-            print("no jobs")
+        print_table(_COLUMNS, _rows(shown), if_empty="no jobs")
         if len(shown) < len(ordered):
             print(f"\n--all shows {len(ordered) - len(shown)} more.")
 

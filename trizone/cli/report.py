@@ -178,12 +178,10 @@ def show_tables(tables: Sequence[TableStatus], *, as_json: bool) -> None:
     """Print one line for each table."""
     if as_json:
         print_json(tables)
-    elif not tables:
-        print("no tables yet")
     else:
         columns = ("table", "status", "key", "items", "bytes", "indexes", "encryption")
         shown = len(columns) - all(table.encryption == "off" for table in tables)
-        print_table(columns[:shown], (_table(table)[:shown] for table in tables))
+        print_table(columns[:shown], (_table(table)[:shown] for table in tables), if_empty="no tables yet")
 
 
 def _table(table: TableStatus) -> Sequence[object]:

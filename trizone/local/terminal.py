@@ -21,9 +21,15 @@ class Styled(NamedTuple):
     style: str
 
 
-def print_table(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
-    """Print one line for the column names and one for each row. An empty cell is a dash."""
+def print_table(columns: Sequence[str], rows: Iterable[Sequence[object]], *, if_empty: str = "") -> None:
+    """Print one line for the column names and one for each row. An empty cell is a dash.
+
+    Without rows, the text `if_empty` takes the table's place, if there is one.
+    """
     lines = [[Styled(column, BOLD) for column in columns], *([_cell(value) for value in row] for row in rows)]
+    if if_empty and len(lines) == 1:
+        print(if_empty)
+        return
     widths = [max(len(cell.text) for cell in column) for column in zip(*lines, strict=True)]
     coloured = sys.stdout.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
     for line in lines:

@@ -52,10 +52,8 @@ def print_backups(entries: Iterable[CatalogFile]) -> None:
             warn(f"{key}: skipped, because it is damaged or no backup")
         else:
             rows.append((name, shown_time(copy.time), root, len(copy.tables), len(copy.users)))
-    if rows:
-        print_table(("name", "written", "cluster", "tables", "users"), sorted(rows, key=lambda row: row[1]))
-    else:
-        print("no cluster backups")
+    rows.sort(key=lambda row: row[1])
+    print_table(("name", "written", "cluster", "tables", "users"), rows, if_empty="no cluster backups")
 
 
 async def _delete(client: ClusterClient, name: str) -> None:

@@ -72,11 +72,9 @@ def list_stacks(arguments: argparse.Namespace) -> None:
     ]
     if arguments.json:
         print(json.dumps(stacks, indent=2))
-    elif stacks:
-        rows = ((each["name"], each["status"], f"{each['updated'][:19]}Z", each["reason"]) for each in stacks)
-        print_table(("stack", "status", "updated", "reason"), rows)
     else:
-        say("There are no stacks.")
+        rows = ((each["name"], each["status"], f"{each['updated'][:19]}Z", each["reason"]) for each in stacks)
+        print_table(("stack", "status", "updated", "reason"), rows, if_empty="There are no stacks.")
 
 
 def delete(arguments: argparse.Namespace) -> None:

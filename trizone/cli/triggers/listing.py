@@ -27,11 +27,9 @@ def list_mappings(arguments: argparse.Namespace) -> None:
                     raise
     if arguments.json:
         print(json.dumps(found, indent=2))
-    elif found:
-        columns = ("table", "function", "state", "lag", "handled", "dropped", "owner", "uuid", "last error")
-        print_table(columns, map(_row, found))
     else:
-        print("There is no trigger.")
+        columns = ("table", "function", "state", "lag", "handled", "dropped", "owner", "uuid", "last error")
+        print_table(columns, map(_row, found), if_empty="There is no trigger.")
 
 
 def list_failures(arguments: argparse.Namespace) -> None:
@@ -43,11 +41,9 @@ def list_failures(arguments: argparse.Namespace) -> None:
     found.sort(key=lambda each: each[1]["timestamp"], reverse=True)
     if arguments.json:
         print(json.dumps([failure for _, failure in found], indent=2))
-    elif found:
-        columns = ("time", "table", "function", "records", "calls", "reason", "shard", "first record", "error")
-        print_table(columns, (_failure_row(*each) for each in found))
     else:
-        print("No record was dropped.")
+        columns = ("time", "table", "function", "records", "calls", "reason", "shard", "first record", "error")
+        print_table(columns, (_failure_row(*each) for each in found), if_empty="No record was dropped.")
 
 
 def delete_mapping(arguments: argparse.Namespace) -> None:
