@@ -16,7 +16,7 @@ import orjson
 
 from trizone.client.query_protocol import form_of, result_in
 from trizone.client.router_client import ADVICE, RouterClient, client_error
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.dynamo.reasons import Reason
 from trizone.errors import RefusedError
 from trizone.local.terminal import printable
@@ -101,11 +101,8 @@ class StackClient:
         """Serverless's variables get the cluster's region and account, and this process's environment."""
         place: Members = {}
         with _sentences():
-            try:
+            with suppress_api_errors("AccessDenied"):  # a user may be limited to some stacks
                 place = self._call("GetTemplateSummary", TemplateBody=_ANY_TEMPLATE)
-            except ApiError as error:
-                if error.type != "AccessDenied":  # a user may be limited to some stacks
-                    raise
             account = place.get("AccountId", LoadOptions.account_id)
             region, parameters = place.get("Region"), source.parameters
             return load(

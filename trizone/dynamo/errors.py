@@ -12,7 +12,8 @@ layer; transactions and the other item operations use the current one (docs/usin
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 import orjson
@@ -85,6 +86,16 @@ class ApiError(Exception):
     def qualified_type(self) -> str:
         """The value of `__type` in the answer's body."""
         return f"{_NAMESPACES.get(self.type, SERVICE_NAMESPACE)}#{self.type}"
+
+
+@contextmanager
+def suppress_api_errors(*types: str) -> Iterator[None]:
+    """Do as `contextlib.suppress`, for the ApiErrors of these types."""
+    try:
+        yield
+    except ApiError as error:
+        if error.type not in types:
+            raise
 
 
 def decode_error(status: int, body: bytes, reason_code: str = "") -> ApiError:

@@ -19,7 +19,7 @@ from trizone.cluster.consumer.ports import Host, Sink
 from trizone.cluster.consumer.remote import RemoteHost
 from trizone.cluster.runtime import tasks
 from trizone.cluster.runtime.clock import SystemClock
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.dynamo.triggers.failures import Failure
 from trizone.errors import CommandError
 from trizone.handlers import attachment
@@ -238,9 +238,6 @@ async def _in_thread(request: Callable[..., T], *arguments: Any, **options: Any)
 
 
 async def _unless_missing(request: Awaitable[T]) -> T | None:
-    try:
+    with suppress_api_errors(_MISSING):
         return await request
-    except ApiError as error:
-        if error.type != _MISSING:
-            raise
-        return None
+    return None

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from trizone.client.endpoint_client import EndpointError
 from trizone.client.router_client import RouterClient
 from trizone.dynamo.definition.spec import TableSpec
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.errors import CommandError
 from trizone.loading.copy_source import CopySource
 from trizone.loading.loading import (
@@ -116,14 +116,10 @@ def _ttl_attribute(client: RouterClient, name: str) -> str:
 
 def _check_is_other(client: RouterClient, name: str, table: dict[str, Any]) -> None:
     """Refuse to copy a table onto itself. A server has many addresses, so this compares the tables' identities."""
-    try:
+    with suppress_api_errors("ResourceNotFoundException", "ValidationException"):
         own = client.call("DescribeTable", TableName=name)["Table"]
-    except ApiError as error:
-        if error.type in ("ResourceNotFoundException", "ValidationException"):
-            return
-        raise
-    if all(own.get(member) == table.get(member) for member in ("TableId", "TableArn", "CreationDateTime")):
-        raise CommandError("--from names the cluster that the copy would write to; name another with --endpoint.")
+        if all(own.get(member) == table.get(member) for member in ("TableId", "TableArn", "CreationDateTime")):
+            raise CommandError("--from names the cluster that the copy would write to; name another with --endpoint.")
 
 
 def _copy_table(

@@ -15,7 +15,7 @@ from trizone.client.router_client import RouterClient, client_error
 from trizone.client.target import Endpoint
 from trizone.cluster.runtime.text_files import decode_text
 from trizone.cluster.system.files import sync_directory
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.errors import CommandError
 from trizone.loading.archives import ARCHIVE
 from trizone.loading.flags import parse_flags
@@ -232,9 +232,6 @@ def _delete(client: RouterClient, names: set[str]) -> None:
     """Delete the tables, and wait until they are gone. One that is still being created refuses at first."""
     while names := names & _tables(client):
         for name in names:
-            try:
+            with suppress_api_errors("ResourceInUseException", "ResourceNotFoundException"):
                 client.call("DeleteTable", TableName=name)
-            except ApiError as error:
-                if error.type not in ("ResourceInUseException", "ResourceNotFoundException"):
-                    raise
         client.pause(0.05)

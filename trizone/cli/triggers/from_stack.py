@@ -13,7 +13,7 @@ from trizone.cli.stacks.actions import say, source_of
 from trizone.client.mappings import MappingClient
 from trizone.client.router_client import RouterClient, client_error
 from trizone.client.stacks import MASK, REVIEW, StackClient
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.errors import CommandError, SetupError
 from trizone.handlers.attachment import function_of, stream_of, table_of
 from trizone.handlers.definition import SUFFIXES, Handler, find_handler
@@ -104,9 +104,6 @@ class _DeployedTemplate:
         return physical if name in ("Ref", "Id") else PENDING
 
     def _stream(self, table: str) -> str:
-        try:
+        with suppress_api_errors("ResourceNotFoundException"):
             return stream_of(self._router, table)
-        except ApiError as error:
-            if error.type != "ResourceNotFoundException":
-                raise
-            return ""
+        return ""

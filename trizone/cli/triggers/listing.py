@@ -9,7 +9,7 @@ from typing import Any
 
 from trizone.client.mappings import MappingClient
 from trizone.client.target import client_for
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import suppress_api_errors
 from trizone.errors import CommandError
 from trizone.handlers.attachment import function_of, table_of
 from trizone.local.terminal import RED, YELLOW, Styled, print_table
@@ -20,11 +20,8 @@ def list_mappings(arguments: argparse.Namespace) -> None:
     with client_for(arguments).api() as router:
         client, found = MappingClient(router), []
         for mapping in _selected(client):
-            try:
+            with suppress_api_errors("ResourceNotFoundException"):  # it may be deleted meanwhile
                 found.append(mapping | client.status(mapping["UUID"]))
-            except ApiError as error:
-                if error.type != "ResourceNotFoundException":  # or it was deleted meanwhile
-                    raise
     if arguments.json:
         print(json.dumps(found, indent=2))
     else:
