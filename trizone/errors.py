@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from trizone.dynamo.reasons import Reason
 
 __all__ = ["CommandError"]
@@ -47,3 +50,12 @@ class AccessError(ClientError):
 
 class RefusedError(ClientError):
     """The request is wrong, or cannot be made in this way."""
+
+
+@contextmanager
+def explaining_os_errors(problem: str) -> Iterator[None]:
+    """Turn an OSError into a CommandError that states `problem`, followed by the system's reason."""
+    try:
+        yield
+    except OSError as error:
+        raise CommandError(f"{problem}: {error.strerror}.") from None

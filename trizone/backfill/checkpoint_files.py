@@ -5,8 +5,7 @@ from __future__ import annotations
 import fcntl
 import json
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -16,7 +15,7 @@ from msgspec.structs import replace
 from trizone.backfill.checkpoint import BackfillCheckpoint, decode_checkpoint, is_other_file
 from trizone.cluster.system.files import sync_file
 from trizone.dynamo.values import Item
-from trizone.errors import CommandError
+from trizone.errors import CommandError, explaining_os_errors
 from trizone.local.data_directory import write_json
 
 
@@ -108,9 +107,5 @@ class CheckpointFiles:
             "or name another file with --checkpoint."
         )
 
-    @contextmanager
-    def _reporting(self) -> Iterator[None]:
-        try:
-            yield
-        except OSError as error:
-            raise CommandError(f"The checkpoint {self.path} cannot be kept: {error.strerror}.") from None
+    def _reporting(self) -> AbstractContextManager[None]:
+        return explaining_os_errors(f"The checkpoint {self.path} cannot be kept")

@@ -10,7 +10,7 @@ from trizone.cli.cluster_backups.commands import add_backup_commands
 from trizone.cluster.ids import cluster_id
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.system.files import sync_file
-from trizone.errors import CommandError
+from trizone.errors import CommandError, explaining_os_errors
 from trizone.local.arguments import Parser, region_name
 
 TOKEN_BYTES = 32
@@ -71,7 +71,7 @@ def _make_admin(folder: Path, random: SystemRandom) -> None:
 def _write(path: Path, content: str) -> None:
     """Atomically create a file that only its owner can read. Raises CommandError."""
     draft = path.with_name(path.name + ".new")
-    try:
+    with explaining_os_errors(f"{path} cannot be written"):
         path.parent.mkdir(parents=True, exist_ok=True)
         draft.unlink(missing_ok=True)
         descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
@@ -80,5 +80,3 @@ def _write(path: Path, content: str) -> None:
             file.flush()
             sync_file(file.fileno())
         draft.replace(path)
-    except OSError as error:
-        raise CommandError(f"{path} cannot be written: {error.strerror}.") from None

@@ -8,7 +8,7 @@ import os
 import signal
 from pathlib import Path
 
-from trizone.errors import CommandError
+from trizone.errors import CommandError, explaining_os_errors
 from trizone.local.arguments import Parser, port_number
 from trizone.local.terminal import print_table, printable
 from trizone.scenario.definition import read_scenario, shipped
@@ -47,10 +47,8 @@ def _run(arguments: argparse.Namespace) -> int:
     run = run_scenario(scenario, arguments.program, arguments.port, dynamodb_only=arguments.dynamodb_only)
     checks = list(checks_of(run))
     print_table(CHECK_COLUMNS, check_rows(checks))
-    try:
+    with explaining_os_errors(f"The report cannot be written to {path}"):
         path.write_text(html_report(run, checks), encoding="utf-8", errors="replace")
-    except OSError as error:
-        raise CommandError(f"The report cannot be written to {path}: {error.strerror}.") from None
     print(f"{totals(run)} The report is in {printable(str(path))}.")
     return 0 if all(each.passed for each in checks) else 1
 

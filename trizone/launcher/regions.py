@@ -15,7 +15,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from trizone.errors import CommandError
+from trizone.errors import CommandError, explaining_os_errors
 from trizone.launcher.composition import RegionPlan
 from trizone.launcher.greeting import announce_ready, regions_greeting
 from trizone.launcher.launcher import Launcher, load_or_bootstrap
@@ -49,11 +49,9 @@ def up_regions(options: UpOptions, names: Sequence[str], only: str | None, on_re
             path = stack.enter_context(temporary_folder()) / "data"
         chosen = [only] if only else names
         check_options(options, [path / name for name in chosen])
-        try:
+        with explaining_os_errors(f"{path} cannot be written to"):
             found = region_ports(path, names, options.port)
             launchers = [_launcher(stack, path, name, options, found) for name in chosen]
-        except OSError as error:
-            raise CommandError(f"{path} cannot be written to: {error.strerror}.") from None
         return asyncio.run(_run(launchers, options, on_ready))
 
 

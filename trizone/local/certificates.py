@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from trizone.cluster.security.access import CLUSTER_ID, DOMAIN, REGIONS_NAME, REPLICATOR, internal_name
-from trizone.errors import CommandError
+from trizone.errors import CommandError, explaining_os_errors
 
 HTTPS = "https"
 """The role of the router's client-facing certificate. It grants nothing between processes."""
@@ -84,12 +84,10 @@ def new_certificate(
 def write_pair(folder: Path, name: str, pair: Pair) -> None:
     """Write NAME.pem and NAME-key.pem, replacing each atomically. Raises CommandError."""
     key = pair.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    try:
+    with explaining_os_errors(f"{folder} cannot be written to"):
         folder.mkdir(parents=True, exist_ok=True)
         _replace(folder / f"{name}-key.pem", key, 0o600)
         _replace(folder / f"{name}.pem", pair.certificate.public_bytes(Encoding.PEM), 0o644)
-    except OSError as error:
-        raise CommandError(f"{folder} cannot be written to: {error.strerror}.") from None
 
 
 def read_authority(folder: Path) -> tuple[Pair, str]:

@@ -24,7 +24,7 @@ from msgspec import Meta
 
 from trizone.cluster.system import processes
 from trizone.cluster.system.files import FINDER_FILE, sync_file
-from trizone.errors import CommandError
+from trizone.errors import CommandError, explaining_os_errors
 
 FORMAT = 1
 REGIONS_FILE = "regions.json"
@@ -124,7 +124,7 @@ class DataDirectory:
 
     def lock(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
         """Create the folder if needed and lock it. Raises CommandError if it is in use or unusable."""
-        try:
+        with explaining_os_errors(f"The data directory {self} cannot be used"):
             self.path.mkdir(parents=True, exist_ok=True)
             foreign_files = {entry.name for entry in self.path.iterdir()} - OWN_NAMES - {FINDER_FILE}
             if REGIONS_FILE in foreign_files:
@@ -138,8 +138,6 @@ class DataDirectory:
             self._lock = os.open(self.path / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
             for folder in (self.config, self.logs):
                 folder.mkdir(exist_ok=True)
-        except OSError as error:
-            raise CommandError(f"The data directory {self} cannot be used: {error.strerror}.") from None
         self._take(time.monotonic() + timeout_s)
         processes.declare_open(self.path / "lock")
 

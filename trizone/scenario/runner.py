@@ -14,7 +14,7 @@ from trizone.client import connect
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.dynamo.errors import ApiError
-from trizone.errors import CommandError
+from trizone.errors import CommandError, explaining_os_errors
 from trizone.faults import FaultError, Faults
 from trizone.in_process import Cluster
 from trizone.launcher.supervisor import how_it_ended
@@ -42,10 +42,8 @@ def run_scenario(scenario: Scenario, command: Sequence[str], port: int, *, dynam
         raise CommandError(f"{scenario.name}: {error}.") from None
     with cluster, ExitStack() as stack:
         timeline = _FaultTimeline(scenario, cluster.faults)
-        try:
+        with explaining_os_errors(f"Port {port} cannot be used"):
             proxy = stack.enter_context(RecordingProxy(cluster.endpoint, port, timeline.before_request))
-        except OSError as error:
-            raise CommandError(f"Port {port} cannot be used: {error.strerror}.") from None
         threading.Thread(target=proxy.serve_forever, args=(POLL_S,), daemon=True).start()
         stack.callback(proxy.shutdown)
         with running_program(command, proxy.endpoint, cluster.region, dynamodb_only=dynamodb_only) as program:
@@ -150,12 +148,10 @@ def running_program(
     environment |= {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", **variables}
     if dynamodb_only:
         environment = dummy_environment(os.environ, endpoint, region)
-    try:
+    with explaining_os_errors(f"{command[0]} cannot be started"):
         program = subprocess.Popen(
             command, env=environment, stdin=subprocess.DEVNULL, stdout=stdout, start_new_session=True
         )
-    except OSError as error:
-        raise CommandError(f"{command[0]} cannot be started: {error.strerror}.") from None
     try:
         yield program
     finally:

@@ -16,7 +16,7 @@ from trizone.errors import CommandError
 from trizone.launcher.greeting import say
 from trizone.launcher.options import UpOptions
 from trizone.local.aws_environment import NO_REQUESTS, dummy_environment
-from trizone.local.terminal import counted, printable
+from trizone.local.terminal import counted
 from trizone.single_process.options import ServerOptions
 from trizone.single_process.server import running_server
 
@@ -58,7 +58,7 @@ def _start(command: Sequence[str], environment: dict[str, str], has_terminal: bo
         return subprocess.Popen(command, env=environment, process_group=None if has_terminal else 0)
     except OSError as error:
         code = 127 if isinstance(error, FileNotFoundError) else 126
-        raise CommandError(printable(f"{command[0]} cannot be started: {error.strerror}."), code) from None
+        raise CommandError(f"{command[0]} cannot be started: {error.strerror}.", code) from None
 
 
 def _pass_on(program: subprocess.Popen[bytes], number: int, has_terminal: bool) -> None:
