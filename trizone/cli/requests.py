@@ -13,13 +13,12 @@ import msgspec
 
 from trizone.client.router_client import RouterClient
 from trizone.client.target import add_target, client_for, parse_endpoint
-from trizone.cluster.monitoring.request_feed import PATH, FeedPage, RequestRecord
+from trizone.cluster.monitoring.request_feed import PATH, FeedCursors, FeedPage, RequestRecord
 from trizone.errors import ClientError
 from trizone.local.arguments import Parser
 from trizone.local.terminal import counted, printable
 
 POLL_INTERVAL_S = 0.2
-CURSORS_MAX = 64
 _LINE = "{:<12}  {:<22}  {:<24}  {:>6}  {:>8}  {}"
 
 
@@ -37,7 +36,7 @@ class Watcher:
 
     def __init__(self, router: RouterClient) -> None:
         self._router = router
-        self._cursors: dict[str, str] = {}
+        self._cursors = FeedCursors()
         self._failing = False
         self._fetch()
 
@@ -58,10 +57,8 @@ class Watcher:
         return page.requests
 
     def _fetch(self) -> FeedPage:
-        cursors = list(self._cursors.values())[-CURSORS_MAX:]
-        page = self._router.ask(FeedPage, "GET", PATH + ".".join(cursors))
-        self._cursors.pop(page.feed, None)  # the routers that answered last stay at the end
-        self._cursors[page.feed] = page.cursor
+        page = self._router.ask(FeedPage, "GET", f"{PATH}{self._cursors}")
+        self._cursors.advance(page)
         return page
 
 
@@ -75,8 +72,7 @@ def _watch(arguments: argparse.Namespace) -> NoReturn:
         sys.stdout.flush()
         time.sleep(POLL_INTERVAL_S)
         for record in sorted((each for watcher in watchers for each in watcher.poll()), key=lambda each: each.time):
-            names = [name.rpartition(":table/")[2] for name in record.table.split(",")]
-            if (record.error or not arguments.errors) and arguments.table in (None, *names):
+            if record.matches(arguments.table, errors=arguments.errors):
                 print(json.dumps(msgspec.structs.asdict(record)) if arguments.json else line_of(record))
 
 

@@ -13,12 +13,12 @@ import msgspec
 from msgspec.structs import replace
 
 from trizone.client.router_client import RouterClient
+from trizone.cluster.monitoring.request_feed import FeedCursors
 from trizone.cluster.monitoring.usage_feed import PATH, UsagePage
 from trizone.errors import ClientError, RefusedError
 
 POLL_S: Final = 0.2
 SEND_S: Final = 30.0
-CURSORS_MAX: Final = 64
 SEARCH_POLLS: Final = 8
 """In a row, for each router that is known: one address may lead to several."""
 
@@ -28,7 +28,7 @@ class UsageWatcher:
 
     def __init__(self, router: RouterClient, *, is_shared: bool = True) -> None:
         self._router, self._is_shared = router, is_shared
-        self._cursors: dict[str, str] = {}
+        self._cursors = FeedCursors()
         self.first = self._fetch()
         """It has no requests, and tells the router's time."""
         for _ in self._search():
@@ -37,7 +37,7 @@ class UsageWatcher:
     def pages(self, *, is_last: bool = False) -> Iterator[UsagePage]:
         """The requests since the last call. A page has a `gap` if its router is new or does not answer."""
         for _ in range(1 + (len(list(self._search())) if is_last else 0)):
-            known = set(self._cursors)
+            known = set(self._cursors.by_feed)
             try:
                 page = self._fetch()
             except ClientError:
@@ -48,15 +48,14 @@ class UsageWatcher:
 
     def _search(self) -> Iterator[None]:
         polls = 0
-        while self._is_shared and (polls := polls + 1) < SEARCH_POLLS * len(self._cursors):
+        while self._is_shared and (polls := polls + 1) < SEARCH_POLLS * len(self._cursors.by_feed):
             yield None
 
     def _fetch(self) -> UsagePage:
-        page = self._router.ask(UsagePage, "GET", PATH + ".".join(self._cursors.values()))
+        page = self._router.ask(UsagePage, "GET", f"{PATH}{self._cursors}")
         if page.usage is None:
             raise RefusedError(f"The router at {self._router.endpoint} is too old for design advise; upgrade it.")
-        self._cursors.pop(page.feed, None)  # the routers that answered last stay at the end
-        self._cursors = dict([*self._cursors.items(), (page.feed, page.cursor)][-CURSORS_MAX:])
+        self._cursors.advance(page)
         return page
 
 

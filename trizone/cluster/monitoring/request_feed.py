@@ -17,6 +17,7 @@ from trizone.cluster.runtime.clock import Clock
 
 PATH: Final = "/trizone/requests/"
 RECORDS_MAX: Final = 5_000
+CURSORS_MAX: Final = 64
 WATCH_SECONDS: Final = 10.0
 """Recording stops this long after the last poll."""
 _Record = TypeVar("_Record")
@@ -34,6 +35,11 @@ class RequestRecord(msgspec.Struct, frozen=True):
     milliseconds: float
     request_id: str
 
+    def matches(self, table: str | None, *, errors: bool) -> bool:
+        """Return whether the request names this table, if one is given, and has failed, if only errors count."""
+        names = [name.rpartition(":table/")[2] for name in self.table.split(",")]
+        return bool(self.error or not errors) and table in (None, *names)
+
 
 class FeedPosition(msgspec.Struct, frozen=True):
     """Of a page. `skipped` requests were overwritten; after a `gap` an unknown number was never recorded."""
@@ -47,6 +53,21 @@ class FeedPosition(msgspec.Struct, frozen=True):
     def cursor(self) -> str:
         """The cursor for the next poll."""
         return f"{self.feed}-{self.next}"
+
+
+class FeedCursors:
+    """A watcher's cursors, by feed, for the routers that answered last. As text, they are the end of a poll's path."""
+
+    def __init__(self) -> None:
+        self.by_feed: dict[str, str] = {}
+
+    def __str__(self) -> str:
+        return ".".join(self.by_feed.values())
+
+    def advance(self, page: FeedPosition) -> None:
+        """Note where the next poll of the page's router begins."""
+        self.by_feed.pop(page.feed, None)
+        self.by_feed = dict([*self.by_feed.items(), (page.feed, page.cursor)][-CURSORS_MAX:])
 
 
 class FeedPage(FeedPosition, frozen=True):

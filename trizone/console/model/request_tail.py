@@ -6,11 +6,10 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Final
 
-from trizone.cluster.monitoring.request_feed import FeedPage, RequestRecord
+from trizone.cluster.monitoring.request_feed import FeedCursors, FeedPage, RequestRecord
 from trizone.console.model.cells import UNKNOWN, Cells, GridCell
 
 RECORDS_KEPT: Final = 500
-CURSORS_MAX: Final = 64
 TEXT_LENGTH_MAX: Final = 300
 
 
@@ -21,22 +20,15 @@ class RequestTail:
         self.records: list[RequestRecord] = []
         self.missed = False
         self._fetch = fetch
-        self._cursors: dict[str, str] = {}
+        self._cursors = FeedCursors()
 
     def poll(self, table: str = "", *, errors: bool = False) -> None:
         """Add the new requests that match, so that a busy table does not displace the wanted ones."""
-        page = self._fetch(".".join(self._cursors.values()))
-        self._cursors.pop(page.feed, None)
-        self._cursors = dict([*self._cursors.items(), (page.feed, page.cursor)][-CURSORS_MAX:])
+        page = self._fetch(str(self._cursors))
+        self._cursors.advance(page)
         self.missed |= page.gap or page.skipped > 0
-        if new := [each for each in page.requests if matches(each, table, errors=errors)]:
+        if new := [each for each in page.requests if each.matches(table or None, errors=errors)]:
             self.records = sorted(new + self.records, key=lambda each: -each.time)[:RECORDS_KEPT]
-
-
-def matches(record: RequestRecord, table: str, *, errors: bool) -> bool:
-    """Whether a request names this table, if one is given, and has failed, if only errors count."""
-    names = [name.rpartition(":table/")[2] for name in record.table.split(",")]
-    return bool(record.error or not errors) and (not table or table in names)
 
 
 def request_row(record: RequestRecord) -> Cells:

@@ -10,7 +10,7 @@ from nicegui import ui
 from trizone.cluster.faults.model import FaultStatus
 from trizone.cluster.monitoring.request_feed import RequestRecord
 from trizone.console.model import cluster_forms
-from trizone.console.model.request_tail import RequestTail, matches, request_row
+from trizone.console.model.request_tail import RequestTail, request_row
 from trizone.console.operations import perform
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.form_dialog import FormDialog
@@ -132,7 +132,7 @@ class _RequestList:
 
     def show(self, records: list[RequestRecord]) -> None:
         table, errors = self._table.value.strip(), bool(self._errors.value)
-        self._grid.show(each for each in records if matches(each, table, errors=errors))
+        self._grid.show(each for each in records if each.matches(table or None, errors=errors))
         self._missed.visible = self._tail.missed
 
     def _filter(self) -> None:
