@@ -108,91 +108,71 @@ def compose(
     def address(name: str, purpose: str = "listen") -> str:
         return f"{HOST}:{ports[name][purpose]}"
 
-    def record(name: str, role: str, zone: str | None = None) -> ProcessRecord:
-        return ProcessRecord(name, role, cluster.region, zone, None, address(name), address(name, "metrics"))
+    def add(name: str, role: str, listen: str, settings: Settings, zone: str | None = None) -> None:
+        metrics = address(name, "metrics")
+        record = ProcessRecord(name, role, cluster.region, zone, None, listen, metrics)
+        members.append(ProcessSpec(record, replace(settings, metrics_listen=metrics, archive=archive)))
 
-    nodes = node_names(cluster)
-    admins = auto_admin_names(cluster.auto_admins)
-    auto_admins = [
-        ProcessSpec(
-            record(name, "autoadmin"),
-            AutoAdminSettings(
-                cluster_id=cluster.cluster_id,
-                region=cluster.region,
-                listen=address(name),
-                metrics_listen=address(name, "metrics"),
-                data=str(data / name),
-                peers=tuple(address(other) for other in admins if other != name),
-                leaders=leaders,
-                replace_after=replace_after,
-            ),
-        )
-        for name in admins
-    ]
-    storage_nodes = [
-        ProcessSpec(
-            record(name, "storagenode", zone),
-            StorageNodeSettings(
-                cluster_id=cluster.cluster_id,
-                region=cluster.region,
-                name=name,
-                zone=zone,
-                listen=address(name),
-                metrics_listen=address(name, "metrics"),
-                data=str(data / "nodes" / name),
-                auto_admins=tuple(address(admin) for admin in admins),
-                second_follower_delay=SECOND_FOLLOWER_DELAY_S if leaders == "gathered" else 0.0,
-            ),
-        )
-        for name, zone in nodes.items()
-    ]
-    router_members = [
-        ProcessSpec(
-            record(name, "router"),
-            RouterSettings(
-                cluster_id=cluster.cluster_id,
-                region=cluster.region,
-                name=name,
-                listen=f"{host}:{port}",
-                own_listen=address(name),
-                metrics_listen=address(name, "metrics"),
-                auto_admins=tuple(address(admin) for admin in admins),
-                seeds=tuple(address(node) for node in nodes),
-                auth=access.auth,
-                key_file=access.key_file,
-                credentials_file=access.credentials_file,
-                regions=() if regions is None else regions.names,
-                replicators=() if regions is None else (regions.listen,),
-                region_archives=tuple(
-                    f"{other}={(data.absolute().parent / other / 'archive').as_uri()}"
-                    for other in (regions.names if regions else ())
-                    if other != cluster.region
-                ),
-            ),
-        )
-        for name in router_names(routers)
-    ]
-    replicators = []
-    if regions is not None:
-        metrics = address(REPLICATOR, "metrics")
-        replicators = [
-            ProcessSpec(
-                ProcessRecord(REPLICATOR, "replicator", cluster.region, None, None, regions.listen, metrics),
-                ReplicatorSettings(
-                    cluster_id=cluster.cluster_id,
-                    region=cluster.region,
-                    name=REPLICATOR,
-                    listen=regions.listen,
-                    metrics_listen=metrics,
-                    auto_admins=tuple(address(admin) for admin in admins),
-                    seeds=tuple(address(node) for node in nodes),
-                    peers=regions.peers,
-                ),
-            )
-        ]
+    members: list[ProcessSpec] = []
     archive = (data / "archive").absolute().as_uri()
-    members = (*auto_admins, *storage_nodes, *router_members, *replicators)
-    return [ProcessSpec(member.record, replace(member.settings, archive=archive)) for member in members]
+    nodes, admins = node_names(cluster), auto_admin_names(cluster.auto_admins)
+    seeds, auto_admins = tuple(map(address, nodes)), tuple(map(address, admins))
+    for name in admins:
+        admin = AutoAdminSettings(
+            cluster_id=cluster.cluster_id,
+            region=cluster.region,
+            listen=address(name),
+            data=str(data / name),
+            peers=tuple(address(other) for other in admins if other != name),
+            leaders=leaders,
+            replace_after=replace_after,
+        )
+        add(name, "autoadmin", admin.listen, admin)
+    for name, zone in nodes.items():
+        node = StorageNodeSettings(
+            cluster_id=cluster.cluster_id,
+            region=cluster.region,
+            name=name,
+            zone=zone,
+            listen=address(name),
+            data=str(data / "nodes" / name),
+            auto_admins=auto_admins,
+            second_follower_delay=SECOND_FOLLOWER_DELAY_S if leaders == "gathered" else 0.0,
+        )
+        add(name, "storagenode", node.listen, node, zone)
+    for name in router_names(routers):
+        router = RouterSettings(
+            cluster_id=cluster.cluster_id,
+            region=cluster.region,
+            name=name,
+            listen=f"{host}:{port}",
+            own_listen=address(name),
+            auto_admins=auto_admins,
+            seeds=seeds,
+            auth=access.auth,
+            key_file=access.key_file,
+            credentials_file=access.credentials_file,
+            regions=() if regions is None else regions.names,
+            replicators=() if regions is None else (regions.listen,),
+            region_archives=tuple(
+                f"{other}={(data.absolute().parent / other / 'archive').as_uri()}"
+                for other in (regions.names if regions else ())
+                if other != cluster.region
+            ),
+        )
+        add(name, "router", address(name), router)
+    if regions is not None:
+        replicator = ReplicatorSettings(
+            cluster_id=cluster.cluster_id,
+            region=cluster.region,
+            name=REPLICATOR,
+            listen=regions.listen,
+            auto_admins=auto_admins,
+            seeds=seeds,
+            peers=regions.peers,
+        )
+        add(REPLICATOR, "replicator", regions.listen, replicator)
+    return members
 
 
 _VARIABLE = re.compile(rf"The environment variable {PREFIX}(\w+)")
