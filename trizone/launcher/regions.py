@@ -9,9 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import fcntl
-import os
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -114,7 +113,8 @@ def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, R
     path.mkdir(parents=True, exist_ok=True)
     if (path / "cluster.json").exists():
         raise CommandError(f"The folder {path} holds a cluster of a single region; name another with --data.")
-    with _locked(path):
+    with (path / "regions.lock").open("ab") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # one launcher at a time chooses ports
         known = known_replicators(path)
         taken = {name: {"replicator": port} for name, port in known.items()}
         running = {name for name in known if DataDirectory(path / name).in_use()}
@@ -124,14 +124,3 @@ def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, R
     return {
         name: RegionPorts(endpoint + number if endpoint else 0, replicators[name]) for number, name in enumerate(names)
     }
-
-
-@contextmanager
-def _locked(path: Path) -> Iterator[None]:
-    """Hold the lock that serializes port selection."""
-    descriptor = os.open(path / "regions.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
-        yield
-    finally:
-        os.close(descriptor)

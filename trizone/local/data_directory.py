@@ -100,20 +100,13 @@ class DataDirectory:
 
     def __init__(self, path: Path) -> None:
         self.path = path.absolute()
+        self.config = self.path / "config"
+        self.logs = self.path / "logs"
+        self._cluster_file = self.path / "cluster.json"
         self._lock: int | None = None
 
     def __str__(self) -> str:
         return str(self.path)
-
-    @property
-    def config(self) -> Path:
-        """Where the settings files are."""
-        return self.path / "config"
-
-    @property
-    def logs(self) -> Path:
-        """Where the processes log to."""
-        return self.path / "logs"
 
     @property
     def lock_descriptor(self) -> int:
@@ -168,10 +161,6 @@ class DataDirectory:
             return not _try_lock(descriptor, fcntl.LOCK_SH)
         finally:
             os.close(descriptor)
-
-    @property
-    def _cluster_file(self) -> Path:
-        return self.path / "cluster.json"
 
     def cluster(self) -> ClusterFile | None:
         """Read cluster.json; None before the first start. Raises CommandError if it is invalid."""

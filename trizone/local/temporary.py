@@ -56,15 +56,6 @@ def _locked(folder: Path) -> int:
 def remove_abandoned(parent: Path) -> None:
     """Remove the folders whose owners have exited."""
     for alive in parent.glob(f"{PREFIX}*/{ALIVE}"):
-        try:
-            descriptor = os.open(alive, os.O_RDWR | os.O_CLOEXEC)
-        except OSError:
-            continue
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            continue
-        else:
+        with contextlib.suppress(OSError), alive.open("r+b") as file:  # it may be locked, gone or another user's
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             shutil.rmtree(alive.parent, ignore_errors=True)
-        finally:
-            os.close(descriptor)
