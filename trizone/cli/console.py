@@ -7,8 +7,8 @@ import contextlib
 import os
 
 from trizone.cli.up import add_console_port
-from trizone.client import connect
-from trizone.client.target import add_target, client_for, parse_endpoint
+from trizone.client import client_for, connect
+from trizone.client.target import add_target, parse_endpoint
 from trizone.console.session import ConsoleSession
 from trizone.errors import ClientError
 from trizone.launcher.console import ConsoleListener, check_installed

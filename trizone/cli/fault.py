@@ -9,8 +9,9 @@ from typing import Any
 
 import msgspec
 
+from trizone.client import client_for
 from trizone.client.router_client import RouterClient
-from trizone.client.target import add_target, client_for, parse_endpoint
+from trizone.client.target import add_target, parse_endpoint
 from trizone.cluster.faults.model import DEFAULT_SECONDS, KINDS, OPTION_HELP, REQUEST_KINDS, FaultError
 from trizone.errors import ClientError, CommandError
 from trizone.local.arguments import Parser, number_between

@@ -9,7 +9,8 @@ from dataclasses import asdict
 from pathlib import Path
 
 from trizone.cli.report import show_nodes
-from trizone.client.target import DATA_DEFAULT, add_target, client_for
+from trizone.client import client_for
+from trizone.client.target import DATA_DEFAULT, add_target
 from trizone.cluster.clients.commands import ManageNodes
 from trizone.local.arguments import Parser
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import argparse
 import json
 
-from trizone.client.target import add_target, client_for
+from trizone.client import client_for
+from trizone.client.target import add_target
 from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.catalog.splits import SplitDetail
 from trizone.cluster.clients.commands import SplitPartition

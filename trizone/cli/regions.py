@@ -10,7 +10,8 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
-from trizone.client.target import add_target, client_for, parse_endpoint
+from trizone.client import client_for
+from trizone.client.target import add_target, parse_endpoint
 from trizone.local.arguments import Parser
 from trizone.local.terminal import RED, Styled, print_table, printable
 

@@ -11,8 +11,9 @@ from typing import NoReturn
 
 import msgspec
 
+from trizone.client import client_for
 from trizone.client.router_client import RouterClient
-from trizone.client.target import add_target, client_for, parse_endpoint
+from trizone.client.target import add_target, parse_endpoint
 from trizone.cluster.monitoring.request_feed import PATH, FeedCursors, FeedPage, RequestRecord
 from trizone.errors import ClientError
 from trizone.local.arguments import Parser

@@ -7,8 +7,9 @@ from dataclasses import replace
 
 from trizone.cli.job_report import RegionJobs, show_jobs, watch_jobs
 from trizone.cli.report import show, show_tables
+from trizone.client import client_for
 from trizone.client.status_model import PartitionStatus, Status
-from trizone.client.target import add_target, client_for, parse_endpoint
+from trizone.client.target import add_target, parse_endpoint
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser

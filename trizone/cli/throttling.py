@@ -8,7 +8,8 @@ from typing import get_args
 
 import msgspec
 
-from trizone.client.target import add_target, client_for
+from trizone.client import client_for
+from trizone.client.target import add_target
 from trizone.cluster.clients.commands import ThrottleTable, Throttling
 from trizone.cluster.monitoring.hot_keys import HotKey, HotKeys
 from trizone.dynamo.throughput_limits import Mode

@@ -11,7 +11,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from trizone.client.target import add_target, client_for, target_options
+from trizone.client import client_for
+from trizone.client.target import add_target, target_options
 from trizone.client.users import NewKey, UsersClient
 from trizone.cluster.runtime.text_files import TextError, decode_text
 from trizone.dynamo.access.user import (

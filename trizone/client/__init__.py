@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from argparse import Namespace
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from trizone.client.target import Target, locate
+
 if TYPE_CHECKING:
     from trizone.client.cluster_client import ClusterClient
-    from trizone.client.target import Target
 
 
 def connect(target: Target, variables: Mapping[str, str] | None = None) -> ClusterClient:
@@ -15,3 +17,8 @@ def connect(target: Target, variables: Mapping[str, str] | None = None) -> Clust
     from trizone.client.cluster_client import ClusterClient  # late, so that `trizone --help` is quick
 
     return ClusterClient(target, variables or {})
+
+
+def client_for(arguments: Namespace) -> ClusterClient:
+    """Return a client of the cluster that a command's options name."""
+    return connect(locate(arguments))

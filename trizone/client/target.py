@@ -5,17 +5,13 @@ from __future__ import annotations
 import argparse
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias
 from urllib.parse import urlsplit
 
-from trizone.client import connect
 from trizone.cluster.runtime.image import container_port
 from trizone.errors import RefusedError, SetupError
 from trizone.local.arguments import number_between
 from trizone.local.ports import HOST
-
-if TYPE_CHECKING:
-    from trizone.client.cluster_client import ClusterClient
 
 DATA_DEFAULT = Path("data")
 
@@ -93,11 +89,6 @@ def locate(arguments: argparse.Namespace) -> Target:
     from trizone.local.discovery import find_directory
 
     return find_directory(endpoint.host, endpoint.port) or endpoint
-
-
-def client_for(arguments: argparse.Namespace) -> ClusterClient:
-    """Return a client of the cluster that the options name."""
-    return connect(locate(arguments))
 
 
 def needs_settings(endpoint: Endpoint, advice: str) -> RefusedError:

@@ -9,8 +9,8 @@ from typing import Final
 from trizone.backup.backup import create_backup, delete_backup, list_backups
 from trizone.backup.copies import CatalogFile, shown_time
 from trizone.backup.restore import Outcome, RestoreOptions, restore_cluster
+from trizone.client import client_for
 from trizone.client.cluster_client import ClusterClient
-from trizone.client.target import client_for
 from trizone.errors import CommandError
 from trizone.local.progress import ProgressEvent, print_progress, warn
 from trizone.local.terminal import counted, print_table

@@ -7,7 +7,8 @@ import logging
 from pathlib import Path
 
 from trizone.cli.stacks.commands import FILE_HELP, add_template_options
-from trizone.client.target import DATA_DEFAULT, add_target, client_for
+from trizone.client import client_for
+from trizone.client.target import DATA_DEFAULT, add_target
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser, number_between, positive_number
 

@@ -14,8 +14,8 @@ from pathlib import Path
 import msgspec
 
 from trizone.cli.design.sources import FileSource, live_table
+from trizone.client import client_for
 from trizone.client.stacks import StackSource
-from trizone.client.target import client_for
 from trizone.cluster.system.files import sync_file
 from trizone.design.drafts.draft import TABLES_MAX, Draft, TableSource
 from trizone.design.file.reading import FILE_BYTES_MAX

@@ -14,9 +14,9 @@ from itertools import chain, count
 from typing import TextIO
 
 from trizone.cli.stacks.commands import DELETE_ITEMS
+from trizone.client import client_for
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import ItemsAtRiskError, PlannedChange, ProposedChanges, StackClient, StackSource
-from trizone.client.target import client_for
 from trizone.errors import CommandError, RefusedError
 from trizone.local.terminal import counted, print_table, printable
 from trizone.stacks import DeployedStack

@@ -6,7 +6,8 @@ import argparse
 from pathlib import Path
 from typing import Final
 
-from trizone.client.target import add_target, client_for, parse_endpoint
+from trizone.client import client_for
+from trizone.client.target import add_target, parse_endpoint
 from trizone.loading.flags import add_import_flags, options_from
 from trizone.local.arguments import Parser
 from trizone.local.progress import print_progress

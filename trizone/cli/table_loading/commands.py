@@ -6,7 +6,8 @@ import argparse
 import signal
 from contextlib import closing
 
-from trizone.client.target import Endpoint, add_target, client_for, parse_endpoint
+from trizone.client import client_for
+from trizone.client.target import Endpoint, add_target, parse_endpoint
 from trizone.local.arguments import Parser, number_between, region_name
 from trizone.local.progress import print_progress
 

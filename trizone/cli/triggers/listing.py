@@ -7,8 +7,8 @@ import json
 import time
 from typing import Any
 
+from trizone.client import client_for
 from trizone.client.mappings import MappingClient
-from trizone.client.target import client_for
 from trizone.dynamo.errors import suppress_api_errors
 from trizone.errors import CommandError
 from trizone.handlers.attachment import function_of, table_of
