@@ -13,13 +13,14 @@ from dataclasses import asdict
 from itertools import chain, count
 from typing import TextIO
 
-from trizone.cli.stacks.commands import DELETE_ITEMS
 from trizone.client import client_for
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import ItemsAtRiskError, PlannedChange, ProposedChanges, StackClient, StackSource
 from trizone.errors import CommandError, RefusedError
 from trizone.local.terminal import counted, print_table, printable
 from trizone.stacks import DeployedStack
+
+_DELETE_ADVICE = "Nothing was changed; add --delete-items to go ahead."
 
 
 def deploy(arguments: argparse.Namespace) -> None:
@@ -168,7 +169,7 @@ def _details(change: PlannedChange) -> str:
 
 def _confirm(loss: str) -> None:
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise CommandError(f"{loss} Nothing was changed; add {DELETE_ITEMS} to go ahead.", code=1)
+        raise CommandError(f"{loss} {_DELETE_ADVICE}", code=1)
     print(f"{loss}\nType yes to go ahead: ", end="", file=sys.stderr, flush=True)
     if sys.stdin.buffer.readline().strip().lower() not in (b"y", b"yes"):
         raise CommandError("Nothing was changed.", code=1)
@@ -179,7 +180,7 @@ def _advice() -> Iterator[None]:
     try:
         yield
     except ItemsAtRiskError as error:
-        raise CommandError(f"{error} Nothing was changed; add {DELETE_ITEMS} to go ahead.", code=1) from None
+        raise CommandError(f"{error} {_DELETE_ADVICE}", code=1) from None
     except KeyboardInterrupt:
         warn("The cluster finishes what it has begun; run the command again to see the result.")
         raise

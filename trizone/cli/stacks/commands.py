@@ -11,7 +11,6 @@ from trizone.errors import CommandError
 from trizone.local.arguments import Parser
 
 FILE_HELP: Final = "a CloudFormation or SAM template, serverless.yml, cdk.out, or a folder with one of them"
-DELETE_ITEMS: Final = "--delete-items"
 
 
 def define_stack(stack: Parser) -> None:
@@ -27,7 +26,7 @@ def define_stack(stack: Parser) -> None:
     which.add_argument("stack_name", nargs="?", metavar="NAME")
     which.add_argument("--name", help="the same as NAME")
     for each in (deploy, delete):
-        each.add_argument(DELETE_ITEMS, action="store_true", help="do not ask before deleting a table with items")
+        each.add_argument("--delete-items", action="store_true", help="do not ask before deleting a table with items")
     formats = deploy.add_mutually_exclusive_group()
     formats.add_argument("--env", action="store_true", help="print table names and outputs as variables for a shell")
     for options in (formats, plan, list_):
