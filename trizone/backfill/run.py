@@ -73,7 +73,7 @@ class DryRunResult(NamedTuple):
     estimate: Estimate
 
 
-class Backfill:
+class TableBackfill:
     """The constructor describes the table; then call `dry_run` or `run`, once. All three raise CommandError.
 
     `client` must wait with `stop.sleep`, so that an error or Ctrl-C also ends the requests that are being retried.

@@ -25,7 +25,7 @@ from tests.support.throttled import error_of, units
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.backfill.passes import BackfillStop
-from trizone.backfill.run import READS, Backfill, BackfillOptions
+from trizone.backfill.run import READS, BackfillOptions, TableBackfill
 from trizone.backfill.templates import TemplateTransform
 from trizone.client.endpoint_client import EndpointClient
 from trizone.client.identity import identity_for
@@ -134,7 +134,9 @@ def test_the_engine_prints_nothing_and_returns_its_counts(cluster, client, capsy
         endpoint, stop = parse_endpoint(cluster.endpoint), BackfillStop()
         access = (endpoint, identity_for(endpoint, None, None, None, aws=False), (*READS, "UpdateItem"), stop.sleep)
         own = held.enter_context(closing(EndpointClient(*access, signing_advice="", throttling_advice="")))
-        return Backfill(own, stop, TemplateTransform(["a=${price}"]), BackfillOptions(table, 999, 999), events.append)
+        return TableBackfill(
+            own, stop, TemplateTransform(["a=${price}"]), BackfillOptions(table, 999, 999), events.append
+        )
 
     with ExitStack() as held:
         planned, result = engine().dry_run(), engine().run()

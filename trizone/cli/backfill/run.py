@@ -18,7 +18,7 @@ from trizone.backfill.checkpoint import BackfillCheckpoint
 from trizone.backfill.estimate import PRICES, Estimate
 from trizone.backfill.functions import FunctionTransform
 from trizone.backfill.passes import BackfillStop
-from trizone.backfill.run import READS, Backfill, BackfillOptions, BackfillResult, DryRunResult, failure_line
+from trizone.backfill.run import READS, BackfillOptions, BackfillResult, DryRunResult, TableBackfill, failure_line
 from trizone.backfill.templates import TemplateTransform
 from trizone.client import connect
 from trizone.client.endpoint_client import EndpointClient
@@ -51,7 +51,7 @@ def backfill(arguments: argparse.Namespace) -> int:
         on_progress=show,
     )
     with closing(client):
-        engine = Backfill(client, stop, transform, options, show)
+        engine = TableBackfill(client, stop, transform, options, show)
         if arguments.dry_run:
             return _print_dry_run(engine.dry_run(arguments.sample), options)
         return _print_result(engine.run(arguments.checkpoint, restart=arguments.restart))
