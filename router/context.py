@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from trizone.cluster.requests.executor import CallRunner
     from trizone.cluster.runtime.tasks import Tasks
     from trizone.dynamo.table import Table
-    from trizone.router.access.guard import Principal
+    from trizone.router.access.principal import Principal
     from trizone.router.catalog import RouterCatalog
 
 _new_hash = blake2b(digest_size=8).copy  # faster than the constructor

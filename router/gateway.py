@@ -39,7 +39,8 @@ from trizone.router.request_handler import FALLBACK_PROTOCOL, InternalRequestHan
 from trizone.router.unsupported import UnsupportedOperations
 
 if TYPE_CHECKING:
-    from trizone.router.access.guard import Guard, Principal
+    from trizone.router.access.guard import Guard
+    from trizone.router.access.principal import Principal
 
 REPLANS_MAX = 4
 """How often a request is planned again after its table has changed, before it fails."""

@@ -30,7 +30,8 @@ from trizone.router.json_protocol import JsonProtocol
 from trizone.router.plan import Plan, StalePlanError, Work, carry_out
 
 if TYPE_CHECKING:
-    from trizone.router.access.guard import Guard, Principal
+    from trizone.router.access.guard import Guard
+    from trizone.router.access.principal import Principal
 
 FALLBACK_PROTOCOL = JsonProtocol("")
 """Encodes the errors of requests that belong to no API."""

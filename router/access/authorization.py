@@ -9,10 +9,8 @@ allowed everything.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from collections.abc import Set as AbstractSet
-from datetime import UTC, datetime
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import Any
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.access.policy import Statement, Verdict, condition_keys, policy_of, verdict
@@ -21,6 +19,7 @@ from trizone.dynamo.errors import ApiError, resource_not_found
 from trizone.dynamo.table import Table
 from trizone.router.access.credentials import Account
 from trizone.router.access.permissions import FINE_GRAINED_KEYS, SEARCH_ACTION, AccessRequest, Arns, on_item, on_rows
+from trizone.router.access.principal import ConditionContext
 from trizone.router.api import Operation
 from trizone.router.tables.attachments import attachments_of, stream_label, stream_owner
 
@@ -34,28 +33,6 @@ _STREAM_ACTIONS = frozenset(
 
 class UnknownTable(Exception):  # noqa: N818 - a request to refresh the catalog, not a failure
     """The request names a table or record that this catalog lacks. A newer one may have it, with a resource policy."""
-
-
-class ConditionContext(NamedTuple):
-    """Request metadata for policy conditions: the client's address, the use of HTTPS, and the Unix time."""
-
-    address: str
-    secure: bool
-    now: float
-
-    def context(self, region: str, wanted: AbstractSet[str]) -> dict[str, tuple[str, ...]]:
-        """Return the metadata as IAM condition keys. The time is included only if its keys are among the `wanted`."""
-        known: dict[str, tuple[str, ...]] = {
-            "aws:securetransport": ("true" if self.secure else "false",),
-            "aws:requestedregion": (region,),
-        }
-        if "aws:epochtime" in wanted:
-            known["aws:epochtime"] = (str(int(self.now)),)
-        if "aws:currenttime" in wanted:
-            known["aws:currenttime"] = (datetime.fromtimestamp(int(self.now), UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),)
-        if self.address:
-            known["aws:sourceip"] = (self.address,)
-        return known
 
 
 def check_access(

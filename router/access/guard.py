@@ -10,14 +10,15 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 from functools import cache, partial
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal
 
 from trizone.cluster.security.sigv4 import SERVICE, Request, Verifier
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
-from trizone.router.access.authorization import ConditionContext, UnknownTable, check_access, check_identity, is_cached
-from trizone.router.access.credentials import Account, Credentials
+from trizone.router.access.authorization import UnknownTable, check_access, check_identity, is_cached
+from trizone.router.access.credentials import Credentials
 from trizone.router.access.permissions import AccessRequest
+from trizone.router.access.principal import ConditionContext, Principal
 from trizone.router.api import Operation
 
 if TYPE_CHECKING:
@@ -25,14 +26,6 @@ if TYPE_CHECKING:
 
 WARN_INTERVAL_S = 60.0
 WARNED_MAX = 1_000
-
-
-class Principal(NamedTuple):
-    """The sender of a request. `account` is None if authentication failed, which only `warn` allows."""
-
-    access_key: str
-    account: Account | None
-    metadata: ConditionContext
 
 
 _log = logging.getLogger(__name__)

@@ -19,7 +19,8 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Attachments, TableStream
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.credentials import Credentials, KnownKey
-from trizone.router.access.guard import Guard, Principal
+from trizone.router.access.guard import Guard
+from trizone.router.access.principal import Principal
 
 KEY = {"pk": {"S": "ada"}, "sk": {"S": "1"}}
 
