@@ -15,6 +15,7 @@ from trizone.client.paced_scan import SharedBucket, paced_pages
 from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.capacity import read_units
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.values import Item
 
 ATTEMPTS_MAX: Final = 8
@@ -53,7 +54,7 @@ class PacedTable:
                 except EndpointError as error:
                     if error.kind in _ITEM_ERRORS:
                         raise UnconvertibleError(str(error)) from None
-                    if error.kind not in _CONFLICTS:
+                    if error.kind not in _CONFLICTS and error.reason is not Reason.REPLY_TRIMMED:
                         raise
                 else:
                     self.writes.settle(extra := max(0.0, reported_units(answer) - change.units))

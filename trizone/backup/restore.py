@@ -198,7 +198,7 @@ async def _only_former_cluster(store: ObjectStore, own: str, location: str) -> C
     others = [each for each in await latest_states(store) if each.root != own]
     others = others or [each for each in await latest_states(store, search=True) if each.root != own]
     if len(others) != 1:
-        listed = "".join(f"\n  {each.name}, written {shown_time(each.copy.time)}" for each in others if each.copy)
+        listed = "".join(f" {each.name} was written {shown_time(each.copy.time)}." for each in others if each.copy)
         raise CommandError(
             f"The archive {location} holds {counted(len(others), 'other cluster')}: check the setting archive, and "
             f"name one of the entries of trizone cluster backup --list.{listed}",

@@ -195,6 +195,8 @@ class DynamoClient:
     def _may_retry(self, error: ApiError, operation: str) -> bool:
         if error.reason is Reason.MAY_REPEAT:  # these leave the same item when they are applied twice
             return operation in ("PutItem", "DeleteItem", "BatchWriteItem")
+        if error.reason is Reason.REPLY_TRIMMED:  # each retry would be recognised, and get this error again
+            return False
         return error.status >= 500 or error.type == "ReplicatedWriteConflictException"
 
     def _protocol_error(self, sentence: str) -> Exception:

@@ -12,6 +12,7 @@ from trizone.client.identity import Identity
 from trizone.client.target import Endpoint
 from trizone.dynamo.capacity import READ_UNIT_SIZE
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
+from trizone.dynamo.reasons import Reason
 from trizone.errors import CommandError
 from trizone.local.progress import ProgressCallback, ProgressEvent, ignore_progress
 
@@ -28,9 +29,9 @@ _REQUIRED_MEMBERS: Final = {
 class EndpointError(CommandError):
     """The endpoint refused a call or did not answer. `kind` is the API's name of the error."""
 
-    def __init__(self, sentence: str, kind: str = "") -> None:
+    def __init__(self, sentence: str, kind: str = "", reason: Reason | None = None) -> None:
         super().__init__(sentence, code=1)
-        self.kind = kind
+        self.kind, self.reason = kind, reason
 
 
 class EndpointClient(DynamoClient):
@@ -83,7 +84,7 @@ class EndpointClient(DynamoClient):
         except ApiError as error:
             sentence = f"{operation} failed at {self.endpoint}: {error.message[:500].rstrip('. ')}."
             advice = f" {self._signing_advice}" if error.type in UNSIGNED else ""
-            raise EndpointError(sentence + advice, error.type) from None
+            raise EndpointError(sentence + advice, error.type, error.reason) from None
         member, kind = _REQUIRED_MEMBERS.get(operation, ("", object))
         if not isinstance(response.get(member), kind):
             raise self._foreign()

@@ -121,14 +121,14 @@ def load_seed(client: RouterClient, seed: Path, on_progress: ProgressCallback) -
 
 
 def _load_part(client: RouterClient, part: Path, on_progress: ProgressCallback) -> list[ImportedTable]:
-    """Import one file or folder. A seed has no command line, so a message that names a flag gets advice on that."""
+    """Import one file or folder. A seed has no command line, so a warning or error says where its flags go."""
     advice = f"A seed takes the options for {part.name} from a file {part.name}{SUFFIX} beside it."
-    first_warning, names_flag = "", False
+    first_warning = ""
 
     def watch(event: ProgressEvent) -> None:
-        nonlocal first_warning, names_flag
+        nonlocal first_warning
         if event.kind == "warning":
-            first_warning, names_flag = first_warning or event.text[:2_000], names_flag or " --" in event.text
+            first_warning = first_warning or event.text[:2_000]
         on_progress(event)
 
     try:
@@ -140,10 +140,10 @@ def _load_part(client: RouterClient, part: Path, on_progress: ProgressCallback) 
                 f" In a seed, {part.name} fills the table of exactly that name: put its CreateTable request into "
                 f"a JSON file beside it, or its options into {part.name}{SUFFIX}."
             )
-        elif " --" in cause and not isinstance(error, HasItemsError):
+        elif isinstance(error, CommandError) and not isinstance(error, HasItemsError):
             cause += f" {advice}"
         raise CommandError(printable(f"{part}: {cause}")) from None
-    if names_flag:
+    if first_warning:
         on_progress(ProgressEvent("warning", advice))
     if not result.complete:
         raise CommandError(printable(f"{part} is not completely valid. {first_warning}"))

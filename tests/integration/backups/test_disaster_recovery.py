@@ -83,7 +83,7 @@ def test_verify_names_the_damage_and_a_restore_takes_the_last_intact_time(site):
     damage = [{"key": str(last.relative_to(site.archive)), "problem": "damaged"}]
     assert site.verdicts("--read-data", code=1) == (whole | {"window": "partly", "latest state": "partly"}, damage)
     assert "no archive of Trizone" in site.command("archive", "verify", "--archive", site.folder / "typo", code=1)
-    assert "--archive" in site.command("archive", "verify", "--data", site.folder / "old", code=1)
+    assert ". Without a cluster" in site.command("archive", "verify", "--data", site.folder / "old", code=1)
     next(site.archive.glob("catalogs/latest-*")).unlink()
 
     with site.cluster("new") as client:

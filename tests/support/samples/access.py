@@ -14,8 +14,9 @@ from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topolo
 from trizone.dynamo.access.user import AccessKey, User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema
-from trizone.router.access.authorization import ConditionContext, check_access
+from trizone.router.access.authorization import check_access
 from trizone.router.access.credentials import Account, Credentials, KnownKey
+from trizone.router.access.principal import ConditionContext
 
 PREFIX = "arn:aws:dynamodb:us-east-1:000000000000:table/"
 ORDERS = PREFIX + "Orders"

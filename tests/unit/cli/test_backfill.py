@@ -34,7 +34,7 @@ from trizone.cli.backfill.run import estimate_lines
 from trizone.client import endpoint_client as client
 from trizone.client.paced_scan import UnitBucket, page_limit
 from trizone.dynamo.backoff import Backoff
-from trizone.dynamo.errors import unavailable
+from trizone.dynamo.errors import reply_trimmed, unavailable
 from trizone.dynamo.table import Index, KeySchema, Table
 from trizone.errors import CommandError
 from trizone.local.progress import print_progress
@@ -313,6 +313,22 @@ def test_no_wait_for_units_lies_between_a_second_read_and_its_write(monkeypatch,
     assert table.write(change, planner).verdict == verdict
     table.writes.take(1)
     assert sum(waits) == pytest.approx(writes_s)
+
+
+def test_a_write_whose_reply_was_lost_and_then_trimmed_counts_as_changed(monkeypatch):
+    def respond(*_):
+        if isinstance(response := responses.pop(0), Exception):
+            raise response
+        return response
+
+    item = KEY | {"a": {"N": "1"}}
+    planner = ChangePlanner(TABLE, TemplateTransform(["x={a}"]), allow_removal=False)
+    responses = [unavailable("no answer"), reply_trimmed(), json.dumps({"Item": item | {"x": {"N": "1"}}}).encode()]
+    monkeypatch.setattr(client.DynamoClient, "_try", respond)
+    advice = {"signing_advice": "", "throttling_advice": ""}
+    endpoint = client.EndpointClient(None, dict, ["UpdateItem", "GetItem"], lambda _: None, **advice)
+    table = paced_table.PacedTable(endpoint, "shop", 1_000, 1_000, lambda _: None)
+    assert (table.write(planner.plan(item), planner).verdict, responses) == ("changed", [])
 
 
 def test_pages_follow_the_units_and_the_writers():

@@ -72,7 +72,7 @@ def _surveys(arguments: argparse.Namespace) -> list[tuple[Settings, Survey]]:
     except ClientError as error:
         if arguments.config:
             raise
-        raise type(error)(f"{error}\nWithout a cluster, name the archive with --archive.") from None
+        raise type(error)(f"{error} Without a cluster, name the archive with --archive.") from None
 
 
 def _plain_settings(files: list[str]) -> Settings:
