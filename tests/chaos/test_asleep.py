@@ -86,7 +86,7 @@ class Asker:
 
 @pytest.mark.slow
 @pytest.mark.timeout(180)
-async def test_who_slept_past_the_lease_neither_reads_nor_acknowledges(tmp_path: Path) -> None:
+async def test_a_leader_suspended_past_its_lease_neither_reads_nor_acknowledges(tmp_path: Path) -> None:
     async with running_cluster(tmp_path / "data", "--leaders", "spread") as cluster:
         client = client_of(cluster)
         await create_table(client)

@@ -444,7 +444,7 @@ def test_a_description_makes_an_equal_table(client: Client, members: Any) -> Non
             assert comparable(describe(client, other)) == comparable(shown)
 
 
-def test_what_an_on_demand_table_shows(client: Client) -> None:
+def test_the_description_of_an_on_demand_table(client: Client) -> None:
     with made(client, TableClass="STANDARD_INFREQUENT_ACCESS") as name:
         shown = describe(client, name)
         assert shown["BillingModeSummary"]["BillingMode"] == "PAY_PER_REQUEST"

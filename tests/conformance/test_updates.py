@@ -125,7 +125,7 @@ def test_actions_see_the_item_as_it_was(client: Client, simple: str) -> None:
     assert get(client, simple, key) == expected
 
 
-def test_what_does_not_change_is_returned_too(client: Client, simple: str) -> None:
+def test_an_attribute_set_to_its_old_value_is_returned_as_updated(client: Client, simple: str) -> None:
     key = put(client, simple, a=n(1), b=n(2))
     for kind in ("UPDATED_NEW", "UPDATED_OLD"):
         answer = update(client, simple, key, "SET a = :v", {":v": n("1.0")}, ReturnValues=kind)

@@ -104,7 +104,7 @@ def test_the_wheel_has_every_file_and_serves_a_table(tmp_path):
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("form", ["sdist", "git"])
-def test_what_pip_builds_and_installs_serves_a_table(form, tmp_path):
+def test_the_package_that_pip_installs_serves_a_table(form, tmp_path):
     python, source = environment(tmp_path / "environment"), copy_sources(tmp_path / "source", links=True)
     wanted = git_url(source) if form == "git" else build(form, source)
     offline = ["--no-deps", "--no-index", "--no-build-isolation", "--ignore-installed", "--no-compile"]

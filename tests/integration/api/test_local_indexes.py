@@ -196,7 +196,9 @@ def test_a_table_without_sort_key_has_no_local_indexes(client: Any) -> None:
         ("include", {"pk", "sk", "c", "v"}),
     ],
 )
-def test_what_is_projected(client: Any, filled: str, name: str, names: set[str], consistent: bool) -> None:
+def test_an_index_returns_its_projected_attributes(
+    client: Any, filled: str, name: str, names: set[str], consistent: bool
+) -> None:
     items = query(client, filled, name, ConsistentRead=consistent)["Items"]
     assert set().union(*items) == names
     again = query(client, filled, name, ConsistentRead=consistent, Select="ALL_PROJECTED_ATTRIBUTES")["Items"]

@@ -114,7 +114,7 @@ def test_a_replaced_item_is_modified(client: Any, streams: Any) -> None:
     ]
 
 
-def test_what_changes_nothing_has_no_record(client: Any, streams: Any) -> None:
+def test_a_write_that_changes_nothing_has_no_record(client: Any, streams: Any) -> None:
     """Neither a write that changes nothing nor the deletion of a missing item is recorded."""
     table = create(client)
     item = {**key("a"), "m": {"M": {"x": {"N": "1"}, "y": {"N": "2"}}}}

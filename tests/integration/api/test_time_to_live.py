@@ -84,7 +84,7 @@ def records(cluster: Cluster, table: str) -> list[dict[str, Any]]:
     return found
 
 
-def test_what_has_expired_goes_and_nothing_else(client: Any, cluster: Cluster) -> None:
+def test_only_expired_items_are_deleted(client: Any, cluster: Cluster) -> None:
     """Items from before time to live was enabled and from after."""
     now = int(time.time())
     table = create(client, sort=False)

@@ -48,7 +48,7 @@ async def test_a_node_is_drained_and_undrained(world: World) -> None:
     assert not world.admin.topology.nodes[9].draining
 
 
-async def test_what_cannot_be_done_is_said(world: World) -> None:
+async def test_an_impossible_node_command_gets_an_error(world: World) -> None:
     described(await world.call("CreateTable", "orders", sample_table()))
     note = (await _ask(world, "b1", admin_pb2.NodeRequest.DRAIN)).note
     assert note == "Zone b has no other node: until it has one, 3 partitions will have two replicas in one zone."

@@ -96,7 +96,7 @@ async def _registered(stream: Stream) -> common_pb2.CatalogUpdate:
             return update
 
 
-async def test_what_it_told_survives_sigkill(process: Process, transport: GrpcTransport) -> None:
+async def test_a_published_catalog_survives_sigkill(process: Process, transport: GrpcTransport) -> None:
     running = await process.start()
     await process.ready()
     stream = await transport.open_stream(process.settings.listen, "Node/Session")

@@ -106,7 +106,7 @@ def test_a_port_of_another_cluster_is_taken(client: Any, data: Path, tmp_path: P
 
 
 @pytest.mark.parametrize("name", ["us-east-1b-1", "auto-admin", "router-1"])
-def test_who_is_killed_comes_back(client: Any, up: Up, data: Path, name: str) -> None:
+def test_a_killed_process_is_restarted(client: Any, up: Up, data: Path, name: str) -> None:
     put(client, f"before {name}")
     before = pids_of(data)
     os.kill(before[name], signal.SIGKILL)

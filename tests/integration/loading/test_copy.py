@@ -150,7 +150,7 @@ def test_the_sdk_finds_the_credentials_of_a_profile(emulator, cluster, tmp_path,
     assert headers["x-amz-security-token"] == "t"
 
 
-def test_which_hosts_are_local_and_the_region_in_a_host():
+def test_local_hosts_and_aws_regions_are_recognised():
     assert all(map(is_local, ("127.0.0.1", "::1", "localhost", "dynamodb", "host.docker.internal", "172.17.0.2")))
     assert not any(map(is_local, ("dynamodb.us-east-1.amazonaws.com", "localhost.example.com")))
     assert all(map(is_local, ("db.default.svc.cluster.local", "localhost.", "localhost.localstack.cloud")))

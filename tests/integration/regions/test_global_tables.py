@@ -241,7 +241,7 @@ def is_known_2017(client: Any, name: str) -> bool:
     return name in [table["GlobalTableName"] for table in tables]
 
 
-def test_what_replica_updates_cannot_be(east: Any, west: Any) -> None:
+def test_invalid_replica_updates_are_refused(east: Any, west: Any) -> None:
     name = create(east, StreamSpecification={"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"})
 
     def refused(**action: Any) -> str:

@@ -112,7 +112,7 @@ def test_three_distant_regions_share_a_strongly_consistent_table(tmp_path: Path)
         (("--regions", NAMES, "--tls"), "--tls does not go with --regions.\n"),
     ],
 )
-def test_what_cannot_be_is_said_in_one_sentence(tmp_path: Path, arguments: tuple[str, ...], sentence: str) -> None:
+def test_invalid_options_get_one_sentence(tmp_path: Path, arguments: tuple[str, ...], sentence: str) -> None:
     ended = finished("up", *arguments, "--port", "0", "--data", str(tmp_path / "data"))
     assert ended.returncode == 2
     assert ended.stderr == sentence

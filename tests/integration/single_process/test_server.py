@@ -179,7 +179,7 @@ def test_no_other_server_has_the_routes(trizone, capsys):
 @pytest.mark.parametrize(
     "words", ["--data d", "--auth enforce", "--set auth=enforce", "--tls", "--regions a,b", "--routers 2", "--dax"]
 )
-def test_what_needs_processes_is_refused(words, capsys):
+def test_options_that_need_processes_are_refused(words, capsys):
     assert main(["up", *SINGLE, *words.split()]) == 2
     assert "single" in capsys.readouterr().err
 

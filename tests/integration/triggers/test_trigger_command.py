@@ -150,7 +150,7 @@ def test_it_says_why_nothing_is_delivered(trizone_cluster, trizone_client, trizo
         run.line_with("Delivering again")
 
 
-def test_what_keeps_it_from_starting(trizone_cluster, trizone_client, capsys):
+def test_a_trigger_that_cannot_start_names_the_cause(trizone_cluster, trizone_client, capsys):
     create(trizone_client, stream=False)
     for table, problem in (("orders", "add --enable-stream"), ("absent", "not found")):
         code, said = command(trizone_cluster, capsys, "run", table, "--handler", "app.handler")

@@ -31,7 +31,7 @@ def escaped(character: str) -> str:
 
 
 @given(headers, pairs, st.lists(segments, max_size=3), st.binary(max_size=200), st.sampled_from([0, 900]))
-def test_what_botocore_signs_is_verified(
+def test_any_request_that_botocore_signs_is_verified(
     extra: dict[str, str], query: list[tuple[str, str]], path: list[str], body: bytes, presigned: int
 ) -> None:
     seen: dict[str, str] = {encoded(name): encoded(value) for name, value in query if name}
@@ -43,7 +43,7 @@ def test_what_botocore_signs_is_verified(
 
 
 @given(st.sampled_from(["body", "target", "method", "header"]), st.binary(min_size=1, max_size=8))
-def test_what_is_changed_is_noticed(part: str, more: bytes) -> None:
+def test_a_request_changed_after_signing_is_refused(part: str, more: bytes) -> None:
     request = signed(b"{}", headers={"X-Own": "a"})
     changed: Request = {
         "body": request._replace(body=request.body + more),

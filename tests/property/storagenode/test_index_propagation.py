@@ -54,7 +54,7 @@ def test_change_rows_go_when_the_index_has_them() -> None:
         assert len(node.leader.log.entries) == position, "an idle partition writes nothing"
 
 
-def test_who_leads_before_it_knows_where_the_index_is_looks_again_once_it_does() -> None:
+def test_a_new_leader_resumes_once_it_learns_where_the_index_is() -> None:
     world = World(Random(1), indexed=True)
     world.write()
     node = world.nodes[0]

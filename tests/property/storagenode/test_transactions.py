@@ -151,7 +151,7 @@ class World:
     writes=st.lists(st.tuples(PLACES, STEPS), max_size=6),
     order=st.randoms(use_true_random=False),
 )
-def test_whatever_the_order_of_steps_there_is_an_order_of_transactions(
+def test_transactions_are_serializable_in_any_order_of_steps(
     transactions: list[dict[Place, Step]], writes: list[tuple[Place, Step]], order: Random
 ) -> None:
     world = World()

@@ -203,7 +203,7 @@ def test_a_long_outage_costs_the_window_and_neither_the_disk_nor_a_backup():
     run(story)
 
 
-def test_what_no_window_or_backup_needs_is_deleted():
+def test_objects_that_no_window_or_backup_needs_are_deleted():
     async def story(world):
         await world.put("a")
         await world.recover(RecoveryPeriodInDays=2)

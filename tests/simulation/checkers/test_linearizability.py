@@ -94,12 +94,12 @@ NOT_LINEARIZABLE = {
 
 
 @pytest.mark.parametrize("history", LINEARIZABLE.values(), ids=LINEARIZABLE)
-def test_what_is_linearizable_passes(history: list[Operation]) -> None:
+def test_a_linearizable_history_passes(history: list[Operation]) -> None:
     assert check_item(history) is None
 
 
 @pytest.mark.parametrize("history", NOT_LINEARIZABLE.values(), ids=NOT_LINEARIZABLE)
-def test_what_is_not_is_told(history: list[Operation]) -> None:
+def test_a_history_that_is_not_linearizable_is_reported(history: list[Operation]) -> None:
     stuck = check_item(history)
     assert stuck is not None
     assert str(stuck)

@@ -181,7 +181,7 @@ def test_the_one_whole_replica_mends_the_two_others() -> None:
     run(8, story, in_memory=True, scrub_interval=INTERVAL)
 
 
-def test_what_is_damaged_everywhere_fails_at_once_and_the_rest_is_served() -> None:
+def test_a_row_damaged_everywhere_fails_at_once_and_the_rest_is_served() -> None:
     async def story(made: SnapshotCluster) -> None:
         await fill(made)
         for member in made.cluster.nodes:

@@ -95,7 +95,7 @@ async def test_a_change_that_does_not_fit_is_void_on_every_member(control: Contr
     assert control.catalog is before
 
 
-async def test_what_a_client_gave_up_on_before_its_turn_is_not_added_later(control: Control) -> None:
+async def test_a_change_abandoned_before_its_turn_is_not_made_later(control: Control) -> None:
     async with control._turn:
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(control.grow(_first), 0.001)

@@ -136,7 +136,7 @@ def test_only_changes_are_written_and_reads_are_guarded(plan):
         ({f"x{each}": 1 for each in range(140)}, "cannot guard the 140"),
     ],
 )
-def test_what_cannot_be_stored_or_guarded_fails_the_item(plan, added, text):
+def test_a_change_that_cannot_be_stored_or_guarded_fails_the_item(plan, added, text):
     with pytest.raises(UnconvertibleError, match=text):
         plan(lambda item: item | added)
 

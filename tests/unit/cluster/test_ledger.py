@@ -23,7 +23,7 @@ def partition() -> LedgerPartition:
     return LedgerPartition()
 
 
-def test_what_was_committed_is_told(partition: LedgerPartition) -> None:
+def test_a_later_attempt_learns_which_one_committed(partition: LedgerPartition) -> None:
     assert partition.commit() is None
     assert partition.row() == Row(ONE, A, PAYLOAD, ITEMS, (5, 0), at_ms=NOW, version=1)
     in_the_way = partition.commit()
@@ -82,9 +82,7 @@ def with_ledger() -> Topology:
 
 
 @pytest.mark.parametrize("before", ["nothing", "committed", "refused", "another", "another after it"])
-async def test_whatever_state_an_attempt_was_left_in_it_comes_to_an_end(
-    partition: LedgerPartition, before: str
-) -> None:
+async def test_an_attempt_left_in_any_state_is_resolved(partition: LedgerPartition, before: str) -> None:
     if before == "committed":
         partition.commit()
     if before in ("refused", "another after it"):

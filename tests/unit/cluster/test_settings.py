@@ -41,7 +41,7 @@ def test_a_file_is_read(tmp_path: Path) -> None:
         RouterSettings(cluster_id="c", seeds=("127.0.0.1:1",)),
     ],
 )
-def test_what_is_formatted_is_read_back(settings: StorageNodeSettings | AutoAdminSettings | RouterSettings) -> None:
+def test_formatted_settings_are_read_back(settings: StorageNodeSettings | AutoAdminSettings | RouterSettings) -> None:
     assert parse_settings(type(settings), format_settings(settings), "f") == settings
 
 

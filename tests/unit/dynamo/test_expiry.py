@@ -40,7 +40,7 @@ def test_numbers_are_seconds(text: str, time: int | None) -> None:
         {},
     ],
 )
-def test_what_never_expires(item: Item) -> None:
+def test_other_values_never_expire(item: Item) -> None:
     """Only a number that is at most five years in the past expires an item."""
     assert time_of(item) is None
 

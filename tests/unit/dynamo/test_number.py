@@ -50,7 +50,7 @@ PRECISION = "Attempting to store more than 38 significant digits in a Number"
     "text",
     [" 5", "5 ", "1+2", "NaN", "Infinity", "1e", "e2", "+e2", ".", "-", "1.2.3", "++5", "1_000", "0x1", "１", "5\n"],
 )
-def test_what_is_no_number_is_refused_with_its_text(text: str) -> None:
+def test_an_invalid_number_is_refused_with_its_text(text: str) -> None:
     assert refusal(text) == f"{NOT_A_NUMBER}: {text}"
 
 

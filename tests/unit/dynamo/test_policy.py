@@ -60,7 +60,7 @@ def test_wildcards_in_actions_and_resources(action: Any, resource: Any, expected
     assert found is (Verdict.ALLOW if expected else Verdict.NOTHING)
 
 
-def test_what_is_not_meant() -> None:
+def test_not_action_and_not_resource_match_everything_else() -> None:
     no_delete = {"Effect": "Allow", "NotAction": "dynamodb:Delete*", "Resource": "*"}
     assert judged(no_delete) is Verdict.ALLOW
     assert judged(no_delete, action="dynamodb:DeleteItem") is Verdict.NOTHING
@@ -166,7 +166,7 @@ def test_several_values_under_a_plain_operator_count_against_the_request() -> No
         ({"AWS": "111111111111"}, "Deny", False),
     ],
 )
-def test_whom_a_table_names(principal: Any, effect: str, expected: bool) -> None:
+def test_a_resource_policy_matches_its_principals(principal: Any, effect: str, expected: bool) -> None:
     (only,) = policy_of(document(statement(Principal=principal, Effect=effect)), of_resource=True)
     assert only.names(ADA, "000000000000") is expected
 

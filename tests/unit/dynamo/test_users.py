@@ -83,7 +83,7 @@ def test_a_change_that_was_computed_from_an_older_record_is_refused() -> None:
         (lambda catalog: without_user(catalog, "eve"), "There is no user eve"),
     ],
 )
-def test_what_the_catalog_does_not_take(change: object, text: str) -> None:
+def test_the_catalog_refuses_invalid_changes_of_users(change: object, text: str) -> None:
     catalog = with_users(User("ada", 1.0, keys=(KEY,)))
     with pytest.raises(ApiError, match=text):
         change(catalog)  # type: ignore[operator]

@@ -136,7 +136,7 @@ def test_tags_in_plain_json_need_their_format():
         ('{"Items": [', "ends before"),
     ],
 )
-def test_what_cannot_be_imported_is_named(value, cause):
+def test_a_value_that_cannot_be_imported_is_named(value, cause):
     (row,), _ = rows(value)
     assert cause in row.error
 

@@ -23,7 +23,7 @@ from trizone.launcher.log_tail import LogTail, warning_in
         ("{not JSON", None),
     ],
 )
-def test_what_is_a_warning(line: str, message: str | None) -> None:
+def test_warnings_are_recognised_in_log_lines(line: str, message: str | None) -> None:
     assert warning_in(line) == message
 
 

@@ -76,7 +76,7 @@ async def test_a_router_must_answer_clients(pages: Pages) -> None:
     assert await is_ready(process("router", pages), 3)
 
 
-async def test_who_is_waited_for_is_known(pages: Pages) -> None:
+async def test_the_processes_that_are_not_ready_are_listed(pages: Pages) -> None:
     waiting: list[ProcessRecord] = []
     both = [process("storagenode", pages), process("router", pages)]
     pages.pages["/readyz"] = b""

@@ -43,7 +43,7 @@ def test_each_process_takes_the_settings_that_it_has() -> None:
         ("page_origins", "https://app.example/", "--set: page_origins has a wrong value: expected http"),
     ],
 )
-def test_what_is_no_setting_or_no_value_of_it_is_refused(name: str, value: str, sentence: str) -> None:
+def test_an_unknown_setting_or_invalid_value_is_refused(name: str, value: str, sentence: str) -> None:
     with pytest.raises(CommandError, match=f"^{sentence}"):
         with_settings(ROUTER, {name: value})
 

@@ -38,7 +38,7 @@ def test_a_folder_lives_as_long_as_the_block(memory: Path) -> None:
     assert list(memory.iterdir()) == []
 
 
-def test_what_a_killed_maker_left_is_removed_by_the_next(memory: Path) -> None:
+def test_the_folder_of_a_killed_process_is_removed_by_the_next(memory: Path) -> None:
     with subprocess.Popen([sys.executable, "-c", MAKER, memory], stdout=subprocess.PIPE, text=True) as maker:
         assert maker.stdout is not None
         left = Path(maker.stdout.readline().strip())

@@ -45,7 +45,7 @@ def test_learners_stay_when_a_joint_membership_is_left() -> None:
         (Membership((1, 2), 1, (Member(1, 101), Member(2, 102, log_only=True))), Promote((2,)), "full voter"),
     ],
 )
-def test_what_cannot_be_done_is_refused(membership: Membership, change: Change, said: str) -> None:
+def test_an_impossible_change_is_refused(membership: Membership, change: Change, said: str) -> None:
     """And nothing changes."""
     with pytest.raises(ValueError, match=said):
         apply_change(membership, change)

@@ -270,7 +270,7 @@ def test_a_leader_that_never_enrols_is_overdue() -> None:
     assert pair.follower.overdue(TIMING.election_max) == [7]
 
 
-def test_who_left_is_not_overdue() -> None:
+def test_a_replica_that_left_is_not_overdue() -> None:
     """A replica that follows another node is not that node's business."""
     pair = Pair()
     pair.lead(7)

@@ -277,14 +277,14 @@ def test_a_leader_that_waits_gives_no_order() -> None:
     assert not it.replica.may_write()
 
 
-def test_what_means_another_replica_is_ignored() -> None:
+def test_a_message_for_another_replica_is_ignored() -> None:
     """Replica ids are never reused."""
     it = member()
     assert it.replica.step(VoteRequest(2, 3, 5, 0, 0), 0.0) is NOTHING
     assert it.replica.epoch == 0
 
 
-def test_who_was_removed_disturbs_no_leader() -> None:
+def test_a_removed_replica_disturbs_no_leader() -> None:
     """It stands without knowing better: neither the leader nor who hears it listens, unless the leader itself says so.
 
     Without a leader it is listened to: it may be a voter of a membership that is not known here yet.
@@ -326,7 +326,7 @@ def test_misuse_is_asserted(make: Callable[[], Member], misuse: Callable[[Replic
         misuse(it.replica)
 
 
-def test_who_was_about_to_stand_and_hears_its_leader_once_more_waits_for_beats_anew() -> None:
+def test_a_follower_that_hears_its_leader_again_cancels_its_election() -> None:
     """An Append was late, and the leader is gone: beats told of the silence before it, and tell of each only once."""
     contact = FakeContact()
     one = member(contact=contact)

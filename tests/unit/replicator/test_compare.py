@@ -147,7 +147,7 @@ async def test_regions_that_hold_the_same_are_equal_however_they_are_cut(partiti
 
 
 @pytest.mark.parametrize("partitions", [(1, 1), (2, 5)])
-async def test_what_differs_is_found_and_mended_both_ways(partitions: tuple[int, int]) -> None:
+async def test_differences_are_found_and_repaired_in_both_regions(partitions: tuple[int, int]) -> None:
     east, west = Region(EAST, partitions[0]), Region(WEST, partitions[1])
     for n in range(CUT * SMALL_ITEMS // 8):
         east.put(f"k{n}", n)

@@ -33,7 +33,7 @@ def test_tables_are_told_once() -> None:
     assert (list(request.tables), heard, answered) == ([], named(here), named(there))
 
 
-def test_what_changed_is_told() -> None:
+def test_only_changed_tables_are_sent() -> None:
     here, there = made_global(TABLE, EAST, 1), made_global(TABLE, WEST, 2)
     east, west = ExchangeCache(), ExchangeCache()
     ask(east, west, AdvertisedTables([here]), AdvertisedTables([there]))
@@ -42,7 +42,7 @@ def test_what_changed_is_told() -> None:
     assert (heard, answered) == (named(changed), {})
 
 
-def test_whoever_has_forgotten_is_told_again() -> None:
+def test_a_region_that_has_forgotten_gets_all_tables_again() -> None:
     here, there = made_global(TABLE, EAST, 1), made_global(TABLE, WEST, 2)
     east, mine, theirs = ExchangeCache(), AdvertisedTables([here]), AdvertisedTables([there])
     ask(east, ExchangeCache(), mine, theirs)
@@ -53,7 +53,7 @@ def test_whoever_has_forgotten_is_told_again() -> None:
     assert (heard, answered) == (named(here), named(there))
 
 
-def test_what_could_not_be_taken_over_is_told_again() -> None:
+def test_a_table_that_could_not_be_merged_is_sent_again() -> None:
     here = made_global(TABLE, EAST, 1)
     east, west, mine = ExchangeCache(), ExchangeCache(), AdvertisedTables([here])
     request = east.build_request(EAST, WEST, mine)

@@ -116,7 +116,7 @@ async def test_the_slowest_of_all_ways_counts(world: World) -> None:
     assert world.dropped == [(400, False)]
 
 
-async def test_so_does_the_slowest_partition(world: World) -> None:
+async def test_the_slowest_partition_holds_back_the_horizon(world: World) -> None:
     world.here[2, receiving_regions(TABLES[EAST])[0].number] = 300
     await world.rounds(DELAY)
     assert world.dropped == [(300, False)]
@@ -153,7 +153,7 @@ async def test_a_region_that_is_alone_needs_none() -> None:
     assert orphans
 
 
-async def test_what_is_told_is_the_least_of_all_partitions(world: World) -> None:
+async def test_the_reported_horizon_is_the_least_of_all_partitions(world: World) -> None:
     numbers = {replica.region: replica.number for replica in receiving_regions(TABLES[EAST])}
     world.here[1, numbers[WEST]] = 7
     own, theirs = replica_of(TABLES[EAST], EAST), replica_of(TABLES[EAST], WEST)

@@ -106,7 +106,7 @@ def confirmed(world: World) -> list[int]:
     return [read.confirmed for read in world.reads]
 
 
-async def test_what_was_taken_is_confirmed_with_the_next_read() -> None:
+async def test_applied_changes_are_confirmed_with_the_next_read() -> None:
     world = World([Told(rows=rows(3, 4), next=4), Told(next=9)], [taken(4, won=1, lost=1)])
     await world.run()
     (request,) = world.sent
@@ -120,7 +120,7 @@ async def test_what_was_taken_is_confirmed_with_the_next_read() -> None:
     assert (state.sent, state.won, state.conflicts, state.waiting) == (2, 1, 1, 9)
 
 
-async def test_what_could_not_be_brought_there_is_read_and_sent_again() -> None:
+async def test_undelivered_changes_are_read_and_sent_again() -> None:
     batch = Told(rows=rows(3), next=3)
     down = PeerError("Region us-west-2 cannot be reached: down")
     world = World([batch, batch, batch], [down, down, taken(3)])
@@ -133,7 +133,7 @@ async def test_what_could_not_be_brought_there_is_read_and_sent_again() -> None:
     assert len(pauses) == 2
 
 
-async def test_what_waits_for_a_transaction_goes_again_alone() -> None:
+async def test_a_change_that_waits_for_a_transaction_is_resent_alone() -> None:
     world = World([Told(rows=rows(3, 4, 5), next=7)], [taken(3), taken(3), taken(5)])
     await world.run()
     assert [[row.position for row in request.rows] for request in world.sent] == [[3, 4, 5], [4, 5], [4, 5]]
@@ -168,7 +168,7 @@ async def test_other_refusals_are_told_and_tried_again() -> None:
     assert confirmed(world) == [0, 0, 3]
 
 
-async def test_who_stands_by_and_who_is_cut_off_asks_seldom() -> None:
+async def test_a_standby_or_cut_off_link_polls_seldom() -> None:
     world = World([Told(busy=True), Told(cut_off=True)], [])
     await world.run()
     assert world.slept == [STANDBY_INTERVAL_S] * 2

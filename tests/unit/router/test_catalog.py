@@ -131,7 +131,7 @@ async def test_a_change_with_a_gap_makes_the_router_ask_for_the_whole(world: Wor
     assert [watch.version for watch in admin.watches] == [0, 0]
 
 
-async def test_what_cannot_be_read_is_passed_over(world: World) -> None:
+async def test_an_unreadable_update_is_skipped(world: World) -> None:
     admin = await world.admin(update(3, "one"))
     world.catalog.start()
     assert await world.seen(3)

@@ -192,7 +192,7 @@ def test_a16_health() -> None:
 
 
 @pytest.mark.parametrize("request_line", [b"GET /other", b"PUT /", b"DELETE /", b"HEAD /x", b"OPTIONS /"])
-def test_what_is_beside_the_api_is_not_found(request_line: bytes) -> None:
+def test_a_path_outside_the_api_is_not_found(request_line: bytes) -> None:
     front = Front(empty)
     front.client.send(request_line + b" HTTP/1.1\r\nHost: h\r\n\r\n")
     assert front.client.transport.written.startswith(b"HTTP/1.1 404 ")

@@ -150,7 +150,7 @@ async def test_stop_finishes_what_is_under_way(auto_admin: EmptyAutoAdmin) -> No
         each.close()
 
 
-async def test_what_it_counts(auto_admin: EmptyAutoAdmin) -> None:
+async def test_requests_are_counted_in_the_metrics(auto_admin: EmptyAutoAdmin) -> None:
     auto_admin.open.set()
     router = router_of(auto_admin)
     registry = CollectorRegistry()

@@ -45,7 +45,7 @@ def test_a_folder_that_cannot_be_made_is_one_sentence(tmp_path: Path) -> None:
     assert str(caught.value) == f"The data directory {tmp_path}/file/data cannot be used: Not a directory."
 
 
-def test_who_listens_everywhere_tells_the_name_of_its_machine() -> None:
+def test_a_node_that_listens_everywhere_advertises_its_machines_name() -> None:
     name = socket.gethostname()
     assert advertised("10.0.0.1:7000") == ""
     assert advertised("0.0.0.0:7000") == f"{name}:7000"

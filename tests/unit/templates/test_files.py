@@ -223,7 +223,7 @@ def test_stream_events_and_their_handlers(tmp_path):
         ("Serverless", {"Runtime": "java21"}, None),
     ],
 )
-def test_where_a_handler_has_its_code(tmp_path, kind, properties, expected):
+def test_a_handlers_code_is_located(tmp_path, kind, properties, expected):
     trigger = {"FunctionName": {"Ref": "F"}, "EventSourceArn": {"Fn::GetAtt": "T.StreamArn"}}
     resources = {
         "T": TABLE,
@@ -282,7 +282,7 @@ def test_local_includes_are_read_by_the_loader_only(tmp_path):
     ("name", "reason"),
     [("serverless.ts", "runs no code"), ("a.yml", "not a template"), ("b.yml", "cannot be read"), ("s.yml", "absent")],
 )
-def test_what_cannot_be_loaded(tmp_path, name, reason):
+def test_a_file_that_cannot_be_loaded_names_the_cause(tmp_path, name, reason):
     write(tmp_path, {"serverless.ts": "", "a.yml": "a: b", "s.yml": "service: s\nresources: ${file(absent.yml)}"})
     with pytest.raises(TemplateError, match=reason):
         load(tmp_path / name)

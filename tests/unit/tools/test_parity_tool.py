@@ -52,7 +52,7 @@ def test_the_list_names_what_each_test_waits_for() -> None:
         PARITY.read_expected(LIST + "a > b > one\n")
 
 
-def test_what_is_wrong() -> None:
+def test_unexpected_results_are_reported() -> None:
     results = PARITY.read_results(
         report(a={"one": "failed", "two": "passed", "four": "failed", "five": "passed"}, e={})
     )

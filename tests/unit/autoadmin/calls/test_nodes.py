@@ -98,7 +98,7 @@ def test_a_node_that_has_replicas_to_drop_is_not_removed_yet() -> None:
         check_removal(situation, situation.topology.nodes[spare.id])
 
 
-def test_what_was_removed_does_not_come_back_as_a_new_node() -> None:
+def test_a_removed_node_does_not_come_back_as_a_new_one() -> None:
     catalog = sample_catalog(nodes())
     gone = without_nodes(catalog, (2,))
     assert gone is not None

@@ -92,7 +92,7 @@ def test_the_schema_version_rises_with_what_nodes_must_know(members: dict[str, o
     assert _table(changed) == msgspec.structs.replace(wanted, schema_version=schema_version)
 
 
-def test_what_identifies_a_table_cannot_be_changed() -> None:
+def test_a_tables_identity_cannot_be_changed() -> None:
     catalog = _active()
     wanted = sample_table("another", created=1.0, deletion_protection=True)
     changed = _made(catalog, changes.with_changed_table(catalog, "orders", wanted, 1))

@@ -127,7 +127,7 @@ def test_an_index_that_comes_later_is_made_then_filled_then_active() -> None:
     assert changes.with_active_indexes(catalog, {3}) is None
 
 
-def test_what_an_index_is_made_of_cannot_be_changed() -> None:
+def test_the_definition_of_an_index_cannot_be_changed() -> None:
     catalog = _active(BY_G)
     known = _base(catalog).global_indexes[0]
     wanted = Index("by_g", KeySchema(("h",)), "KEYS_ONLY", on_demand_read=7, table=99, status="CREATING")

@@ -89,7 +89,7 @@ def history(count: int) -> list[CatalogChange]:
     return made
 
 
-async def test_what_waits_for_a_flush_hears_of_it_once_it_is_durable(running: Running) -> None:
+async def test_a_waiter_is_notified_once_its_flush_is_durable(running: Running) -> None:
     running.log.append(entries(1, 3))
     running.log.save(HardState(4, 7))
     heard: list[int] = []
@@ -103,7 +103,7 @@ async def test_what_waits_for_a_flush_hears_of_it_once_it_is_durable(running: Ru
     assert (stored.epoch, stored.vote) == (4, 7)
 
 
-async def test_what_comes_during_a_flush_goes_with_the_next(running: Running) -> None:
+async def test_a_write_during_a_flush_goes_with_the_next(running: Running) -> None:
     running.log.append(entries(1, 1))
     first = asyncio.ensure_future(running.log.flushed())
     while not running.log.writing:  # noqa: ASYNC110 (nothing tells of it)

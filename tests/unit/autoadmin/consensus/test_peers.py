@@ -124,7 +124,7 @@ async def test_it_goes_on_when_what_was_to_be_read_is_just_being_trimmed(world: 
     running.cancel()
 
 
-async def test_what_is_not_answered_is_brought_again(world: World) -> None:
+async def test_an_unanswered_batch_is_sent_again(world: World) -> None:
     world.readable = [BATCH.entries, BATCH.entries]
     world.answers = False
     running = await _runs(world)

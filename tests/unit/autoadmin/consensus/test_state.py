@@ -109,7 +109,7 @@ def test_entries_replace_those_at_their_positions_and_all_after(store: StateStor
     assert store.load().entries == _entries(1, 2, 1) + replacing
 
 
-def test_what_lies_before_the_base_is_trimmed(store: StateStore) -> None:
+def test_entries_before_the_base_are_trimmed(store: StateStore) -> None:
     store.write(StateWrite(_at(0), _entries(1, 300, 1)))
     store.write(StateWrite(_at(290, base=256, epoch=1)))
     assert store.load().entries == _entries(257, 300, 1)

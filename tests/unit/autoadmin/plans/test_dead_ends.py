@@ -71,7 +71,7 @@ def test_a_log_replica_on_the_last_node_of_its_zone_gives_way_to_a_full_one_else
     assert step == AddReplica(1, 30, (gone.replica, log.replica), MembershipChange.REPLACE)
 
 
-def test_where_no_other_node_is_left_the_full_replica_comes_to_one_that_is_to_be_emptied() -> None:
+def test_the_full_replica_goes_to_a_draining_node_if_no_other_is_left() -> None:
     scene, gone, log = _standing_in([*nodes(1), *TWO_MORE_IN_C], "c")
     free = _free_in_c(scene, gone, log)
     scene.drain(free)

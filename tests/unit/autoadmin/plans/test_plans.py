@@ -277,7 +277,7 @@ def test_a_membership_that_the_record_does_not_know_is_taken() -> None:
     assert scene.partition().dropping == (DropOrder(gone.replica, gone.node, 5),)
 
 
-def test_what_goes_on_with_one_replica_gets_the_others_back_one_at_a_time() -> None:
+def test_a_partition_with_one_replica_regains_the_others_one_at_a_time() -> None:
     scene = Scene(nodes(2), 1)
     alone, *dead = scene.partition().replicas
     rest = [node for node in scene.catalog.topology.nodes if node not in [place.node for place in dead]]

@@ -133,7 +133,7 @@ def test_a_dropped_partition_is_an_order_and_serves_nothing() -> None:
 
 
 @pytest.mark.parametrize("epoch_version", [(1, 5), (1, 4), (0, 9)])
-def test_what_is_not_newer_changes_nothing(epoch_version: tuple[int, int]) -> None:
+def test_an_update_that_is_not_newer_changes_nothing(epoch_version: tuple[int, int]) -> None:
     topology = Topology().with_update(WHOLE)
     assert topology.with_update(CatalogUpdate("c", epoch_version[0], 0, epoch_version[1])) is topology
 
@@ -147,12 +147,12 @@ def test_what_is_not_newer_changes_nothing(epoch_version: tuple[int, int]) -> No
     ],
     ids=["another cluster", "a gap", "a difference across epochs"],
 )
-def test_what_does_not_fit_is_refused(update: CatalogUpdate) -> None:
+def test_an_update_that_does_not_follow_is_refused(update: CatalogUpdate) -> None:
     with pytest.raises(UpdateRefused):
         Topology().with_update(WHOLE).with_update(update)
 
 
-def test_whoever_is_too_far_behind_gets_the_whole() -> None:
+def test_a_watcher_too_far_behind_gets_the_whole_catalog() -> None:
     topology = Topology().with_update(CatalogUpdate("c", 1, 0, 1))
     for version in range(2, REMOVALS_KEPT + 12):
         topology = topology.with_update(CatalogUpdate("c", 1, version - 1, version, removed_tables=(version,)))

@@ -143,7 +143,9 @@ async def test_metrics_and_health(served: tuple[StatusServer, Readiness]) -> Non
         (b"x" * (2 * HEAD_BYTES_MAX), 400),
     ],
 )
-async def test_what_is_not_served(served: tuple[StatusServer, Readiness], request_bytes: bytes, status: int) -> None:
+async def test_other_requests_get_an_error_status(
+    served: tuple[StatusServer, Readiness], request_bytes: bytes, status: int
+) -> None:
     assert (await _exchange(served[0], request_bytes))[0] == status
 
 

@@ -25,7 +25,7 @@ async def transports() -> AsyncIterator[list[GrpcTransport]]:
 
 
 @pytest.mark.parametrize("token", ["", "the secret of another cluster"])
-async def test_who_has_not_the_token_is_refused(
+async def test_a_caller_without_the_token_is_refused(
     transports: list[GrpcTransport], token: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     heard: list[bytes] = []

@@ -85,7 +85,7 @@ async def test_nothing_is_offered_where_nobody_listens(
     assert await connect(offer[:TICKET_BYTES] + b"\0trizone-nobody") is None
 
 
-async def test_who_sends_waits_for_who_receives(server: tuple[LocalServer, asyncio.Queue[LocalStream]]) -> None:
+async def test_a_sender_waits_for_a_slow_receiver(server: tuple[LocalServer, asyncio.Queue[LocalStream]]) -> None:
     stream = await connect(server[0].offer("Text/Echo"))
     assert stream is not None
     other_end = await server[1].get()
@@ -135,6 +135,6 @@ def test_a_process_of_this_machine_is_reached_by_its_socket() -> None:
     assert _streams({}) is LocalStream
 
 
-def test_whoever_calls_by_another_address_gets_a_stream_there() -> None:
+def test_a_caller_of_another_address_gets_a_stream_there() -> None:
     """A proxy, or a test that cuts links, is to see what passes."""
     assert _streams({"127.0.0.1": "localhost"}) is not LocalStream

@@ -66,7 +66,7 @@ def _made() -> tuple[Stream, Source, Sender]:
     return stream, source, Sender(stream, source.collect, source.broken)
 
 
-async def test_what_gathers_in_a_turn_leaves_together() -> None:
+async def test_messages_of_one_turn_leave_together() -> None:
     stream, source, sender = _made()
     for word in (b"a", b"b"):
         source.gathered.append(word)
@@ -82,7 +82,7 @@ async def test_what_gathers_in_a_turn_leaves_together() -> None:
     assert stream.taken == [b"a b", b"c"]
 
 
-async def test_what_finds_no_room_is_followed_by_what_gathered_meanwhile() -> None:
+async def test_a_blocked_send_is_followed_by_the_messages_gathered_meanwhile() -> None:
     stream, source, sender = _made()
     stream.room = 1
     for word in (b"a", b"b", b"c", b"d"):

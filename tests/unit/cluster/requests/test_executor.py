@@ -49,7 +49,7 @@ async def test_a_request_carries_all_that_a_leader_checks(make: Make) -> None:
     assert world.nodes[2].batches[0].cluster_id == CLUSTER
 
 
-async def test_what_arrives_during_a_send_goes_out_together(make: Make) -> None:
+async def test_calls_that_arrive_during_a_send_go_out_together(make: Make) -> None:
     world = make()
     world.put()
     await asyncio.sleep(0)  # the lane is opening

@@ -87,7 +87,7 @@ def test_pauses_grow_from_20_to_100_ms_and_each_is_followed_by_a_few_tries_at_on
         (Refusal(reason=Refusal.WRONG_CLUSTER), Retry(3, 0.02)),
     ],
 )
-def test_what_follows_from_a_refusal_of_node_2(refusal: common_pb2.Refusal, expected: Retry) -> None:
+def test_each_refusal_has_its_next_step(refusal: common_pb2.Refusal, expected: Retry) -> None:
     assert refuse(Routes(), 2, RetryCounts(), refusal) == expected
 
 
@@ -160,7 +160,7 @@ def test_after_a_break_the_next_replica_is_asked() -> None:
         ({2: 1_000, 3: 10}, 1),  # no stream to node 1 yet
     ],
 )
-def test_where_reads_go_that_any_replica_can_do(owed: dict[int, int], expected: int) -> None:
+def test_the_choice_of_a_node_for_eventual_reads(owed: dict[int, int], expected: int) -> None:
     loads = {node: NodeLoad(range(count)) for node, count in owed.items()}
     assert Routes().any_node(PLACE, loads, now=0.0) == expected
 

@@ -33,7 +33,9 @@ async def test_work_is_done_in_another_thread_and_in_order(executor: ThreadExecu
 
 
 @pytest.mark.parametrize("error", [ValueError("no"), SystemExit(3)], ids=["error", "exit"])
-async def test_what_it_raises_is_raised_where_it_is_awaited(executor: ThreadExecutor, error: BaseException) -> None:
+async def test_an_error_of_the_work_is_raised_where_it_is_awaited(
+    executor: ThreadExecutor, error: BaseException
+) -> None:
     def fail() -> None:
         raise error
 

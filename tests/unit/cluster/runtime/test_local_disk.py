@@ -25,7 +25,7 @@ def place(request: pytest.FixtureRequest, tmp_path: Path) -> Place:
     return SimulatedDisk(), lambda name: name
 
 
-def test_what_is_written_is_read(place: Place) -> None:
+def test_written_bytes_are_read_back(place: Place) -> None:
     disk, path = place
     file = disk.open(path("a"), create=True)
     file.write_at(3, b"hello")

@@ -53,7 +53,7 @@ def test_a_damaged_secret_does_not_open(spoil: object) -> None:
 
 
 @pytest.mark.parametrize("content", ["", "nonsense", f"{PREFIX} !", f"{PREFIX} YWJj", "é"])
-def test_what_is_no_key_file(tmp_path: Path, content: str) -> None:
+def test_an_invalid_key_file_is_refused(tmp_path: Path, content: str) -> None:
     with pytest.raises(SecretError, match="key"):
         read_keyring(private(tmp_path / "key", content))
 

@@ -66,7 +66,7 @@ def test_number_of_operators() -> None:
     ("term", "count"),
     [("contains(a,b)", 1), ("size(a)=:x", 2), ("a between :x and :x", 1), ("a in (:x,:x,:x)", 1), ("not (a=:x)", 2)],
 )
-def test_what_counts_as_an_operator(term: str, count: int) -> None:
+def test_operators_and_functions_count_towards_the_limit(term: str, count: int) -> None:
     fitting = 301 // (count + 1)  # with an OR between each two
     values = X if ":x" in term else None
     assert refusal(condition=" or ".join([term] * fitting), values=values) == "ok"

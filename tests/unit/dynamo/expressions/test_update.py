@@ -114,7 +114,7 @@ def test_updated_new_has_nothing_of_what_was_removed() -> None:
         ("REMOVE a DELETE b :s", False),
     ],
 )
-def test_which_updates_create_an_item(text: str, creates: bool) -> None:
+def test_only_some_updates_create_a_missing_item(text: str, creates: bool) -> None:
     values = {":s": {"SS": ["x"]}} if ":s" in text else None
     tree = compile_expressions(update=text, values=values).update
     assert tree is not None

@@ -110,7 +110,9 @@ def seen(operation: str, body: dict[str, Any]) -> list[dict[str, tuple[str, ...]
         ("DescribeLimits", {}, [("DescribeLimits", "*")]),
     ],
 )
-def test_what_requests_ask_for(operation: str, body: dict[str, Any], expected: list[tuple[str, str]]) -> None:
+def test_each_request_needs_its_actions_and_resources(
+    operation: str, body: dict[str, Any], expected: list[tuple[str, str]]
+) -> None:
     found = [(ask.action, ask.resource) for ask in asks_of(operation, body, "us-east-1")]
     assert found == [(f"dynamodb:{action}", resource) for action, resource in expected]
 
@@ -175,7 +177,9 @@ def test_what_requests_ask_for(operation: str, body: dict[str, Any], expected: l
         ),
     ],
 )
-def test_what_conditions_see(operation: str, body: dict[str, Any], expected: dict[str, tuple[str, ...]]) -> None:
+def test_the_condition_keys_of_each_request(
+    operation: str, body: dict[str, Any], expected: dict[str, tuple[str, ...]]
+) -> None:
     (found,) = seen(operation, {"TableName": "Orders", **body})
     assert {name: found[name] for name in expected} == expected
 
@@ -212,7 +216,7 @@ def test_batches_show_all_their_keys() -> None:
         ("INSERT INTO Orders VALUE {'pk': 'ada', 'sk': 's', 'x': 1}", [], {"attributes": ("pk", "sk", "x")}),
     ],
 )
-def test_what_conditions_see_of_statements(
+def test_the_condition_keys_of_statements(
     statement: str, parameters: list[Any], expected: dict[str, tuple[str, ...]]
 ) -> None:
     body = {"Statement": statement, **({"Parameters": parameters} if parameters else {})}
@@ -226,7 +230,7 @@ def test_what_conditions_see_of_statements(
 GET = {"TableName": "Orders", "Key": KEY}
 
 
-def test_what_no_policy_allows_is_denied_in_dynamodbs_words() -> None:
+def test_a_request_that_no_policy_allows_is_denied_in_dynamodbs_words() -> None:
     with pytest.raises(ApiError) as caught:
         check(account(allow("dynamodb:PutItem")), "GetItem", GET)
     assert caught.value.type == "AccessDeniedException"
@@ -303,7 +307,7 @@ def test_a_tables_own_policy() -> None:
         check(account(allow()), "GetItem", GET, closed)
 
 
-def test_what_was_sure_is_looked_at_again_when_the_table_gets_a_policy() -> None:
+def test_a_cached_allow_is_rechecked_when_the_table_gets_a_policy() -> None:
     guard, caller = guarded(allow())
     view = [topology()]
     guard._topology = lambda: view[0]  # the catalog moves on

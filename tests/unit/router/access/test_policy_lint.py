@@ -40,7 +40,7 @@ def warnings(members):
         ({"Condition": {"StringEquals": {"dynamodb:LeadingKeys": "${aws:usrname}"}}}, "Did you mean aws:username?"),
     ],
 )
-def test_what_never_matches_is_named(members, expected):
+def test_a_statement_that_never_matches_is_named(members, expected):
     (warning,) = warnings(members)
     assert expected in warning
     assert warning.isprintable()
@@ -56,7 +56,7 @@ def test_what_never_matches_is_named(members, expected):
         {"Condition": {"StringEquals": {"dynamodb:LeadingKeys": "${aws:username}${*}"}}},
     ],
 )
-def test_what_may_match_gets_no_warning(members):
+def test_a_statement_that_may_match_gets_no_warning(members):
     assert warnings(members) == []
 
 

@@ -253,7 +253,7 @@ def test_a_scope_of_another_place() -> None:
 
 
 @pytest.mark.parametrize("name", ["host", "x-amz-target", "x-amz-date"])
-def test_what_has_to_be_signed(name: str) -> None:
+def test_required_headers_must_be_signed(name: str) -> None:
     def strip(text: str) -> str:
         return text.replace(f";{name}", "").replace(f"{name};", "")
 

@@ -102,7 +102,7 @@ async def test_each_item_is_rounded_up_alone() -> None:
     assert found["ConsumedCapacity"] == [{"TableName": "hash", "CapacityUnits": 22.0}]  # 145
 
 
-async def test_what_goes_beyond_16_mb_comes_back_unprocessed_with_its_settings() -> None:
+async def test_keys_beyond_16_mb_come_back_unprocessed_with_their_settings() -> None:
     names = [f"k{i}" for i in range(100)]
     settings = {"ConsistentRead": True, "ProjectionExpression": "#x", "ExpressionAttributeNames": {"#x": "x"}}
     found, calls = await answer(batch_get_item.plan, get(hash={"Keys": keys(*names), **settings}), sized(409_600))
@@ -271,7 +271,7 @@ async def test_groups_have_operation_ids_of_their_own_that_a_retry_repeats() -> 
     assert await ids() == first
 
 
-async def test_what_found_no_leader_comes_back_as_it_was_sent() -> None:
+async def test_writes_that_found_no_leader_come_back_as_they_were_sent() -> None:
     members = [put({"pk": {"S": "a"}, "n": {"N": "1.0"}}), *(delete(key) for key in keys(*TOGETHER))]
     found, _ = await answer(batch_write_item.plan, write(hash=members), failing({0}, done()))
     assert found["UnprocessedItems"] == {"hash": members[:1]}

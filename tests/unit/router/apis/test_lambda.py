@@ -102,7 +102,7 @@ def test_every_option_is_shown_as_it_was_given():
         ({"FunctionName": "arn:aws:lambda:eu-west-1:000000000000:function:f"}, "the region us-east-1"),
     ],
 )
-def test_what_cannot_be_applied_is_refused_by_name(members, text):
+def test_an_option_that_cannot_be_applied_is_refused_by_name(members, text):
     with pytest.raises(ApiError, match=text):
         created(**members)
 

@@ -46,7 +46,7 @@ def test_sequence_numbers_are_in_the_order_of_records(a: RecordPosition, b: Reco
 
 
 @pytest.mark.parametrize("text", ["", "1" * 25, "2" + "0" * 25, "1" + "x" * 25, "1" * 40])
-def test_what_is_no_sequence_number(text: str) -> None:
+def test_an_invalid_sequence_number_has_no_place(text: str) -> None:
     assert place_of(text) is None
 
 
@@ -59,7 +59,7 @@ def test_iterators_read_back(table: int, partition: int, place: RecordPosition, 
 
 
 @given(st.text(max_size=200).filter(lambda text: text != TEXT) | st.integers(0, len(TEXT) - 1).map(lambda n: TEXT[:n]))
-def test_what_is_no_iterator_is_refused(text: str) -> None:
+def test_an_invalid_iterator_is_refused(text: str) -> None:
     with pytest.raises(ApiError, match="Invalid ShardIterator"):
         decode_iterator(text)
 

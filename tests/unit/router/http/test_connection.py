@@ -174,7 +174,7 @@ def test_it_is_no_proxy() -> None:
         b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03",  # TLS
     ],
 )
-def test_what_is_no_http_is_refused(data: bytes) -> None:
+def test_malformed_http_is_refused(data: bytes) -> None:
     client = Client()
     client.send(data)
     assert client.answer.status == 400

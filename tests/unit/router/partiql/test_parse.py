@@ -220,7 +220,7 @@ def test_parameters_are_numbered_as_written_and_canonical() -> None:
         ("SELECT * FROM t WHERE a = 1.5e-2147483647", ""),
     ],
 )
-def test_what_is_not_well_formed(text: str, detail: str) -> None:
+def test_a_malformed_statement_gets_its_message(text: str, detail: str) -> None:
     assert message(text) == NOT_WELL_FORMED + detail
 
 
@@ -299,7 +299,7 @@ def test_what_is_not_well_formed(text: str, detail: str) -> None:
         ),
     ],
 )
-def test_what_dynamodb_does_not_take(text: str, expected: str) -> None:
+def test_syntax_that_dynamodb_lacks_gets_its_message(text: str, expected: str) -> None:
     assert message(text) == expected
 
 

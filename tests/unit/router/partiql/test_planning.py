@@ -88,7 +88,7 @@ def test_an_index_with_several_keys_needs_all_its_partition_keys() -> None:
     assert ranges("WHERE p = '1'", WIDE) == []
 
 
-def test_what_the_key_does_not_say_is_left_to_the_filter() -> None:
+def test_conditions_beyond_the_key_are_left_to_the_filter() -> None:
     planned = reading("WHERE n = 1 AND sk > 'b' AND pk = 'a' AND sk < 'c'")
     assert planned.filter is not None
     assert planned.keyed_filter
@@ -144,7 +144,7 @@ def test_order_by(text: str, expected: Any, reverse: bool) -> None:
         ),
     ],
 )
-def test_what_cannot_be_read(text: str, expected: str) -> None:
+def test_an_invalid_select_gets_its_message(text: str, expected: str) -> None:
     assert refusal(text) == expected
 
 
@@ -252,6 +252,6 @@ def test_no_bit_of_a_token_can_be_changed() -> None:
 
 
 @pytest.mark.parametrize("token", ["x", "é", "AAAA", "=" * 8, " " * 4])
-def test_what_is_no_token(token: str) -> None:
+def test_an_invalid_next_token_is_refused(token: str) -> None:
     with pytest.raises(ApiError, match="Invalid NextToken"):
         decode_token(token, REQUEST, 1)

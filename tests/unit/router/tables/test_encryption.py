@@ -42,7 +42,7 @@ def test_the_key(specification: dict[str, Any] | None, key: str) -> None:
         ({"Enabled": True, "SSEType": "AES256"}, "SSEType AES256 is not supported"),
     ],
 )
-def test_what_names_no_key(specification: dict[str, Any], text: str) -> None:
+def test_an_invalid_key_specification_is_refused(specification: dict[str, Any], text: str) -> None:
     with pytest.raises(ApiError) as raised:
         key_of(specification, "us-east-1")
     assert (raised.value.type, raised.value.message) == ("ValidationException", f"{INVALID}{text}")

@@ -224,7 +224,7 @@ WRONG: list[tuple[Table, dict[str, Any], str, str]] = [
 
 
 @pytest.mark.parametrize(("table", "body", "type_", "text"), WRONG)
-async def test_what_cannot_be(table: Table, body: dict[str, Any], type_: str, text: str) -> None:
+async def test_invalid_index_updates_are_refused(table: Table, body: dict[str, Any], type_: str, text: str) -> None:
     refused = await error("UpdateTable", body, table)
     assert (refused.type, refused.message) == (type_, text)
 

@@ -146,7 +146,7 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("table", "body", "text"), REFUSED)
-async def test_what_is_refused(table: Table, body: dict[str, Any], text: str | None) -> None:
+async def test_invalid_replica_updates_are_refused(table: Table, body: dict[str, Any], text: str | None) -> None:
     if text is None:
         await ask("UpdateTable", body, Catalog(table))
         return
@@ -181,7 +181,7 @@ async def test_a_table_that_is_no_replica_any_more_goes_at_once() -> None:
     assert catalog.tables == ()
 
 
-async def test_what_all_regions_share_is_marked_when_it_changes() -> None:
+async def test_a_change_of_a_shared_setting_is_marked() -> None:
     catalog = Catalog(global_table())
     await ask("UpdateTable", {"TableName": "abc", "DeletionProtectionEnabled": True}, catalog)
     assert catalog.named("abc").settings_changed == 0, "that is each region's own"
@@ -240,7 +240,7 @@ async def refused(operation: str, body: dict[str, Any], *tables: Table) -> str:
     return (await error(operation, {"GlobalTableName": "abc", **body}, *tables)).type
 
 
-async def test_what_the_calls_of_2017_refuse() -> None:
+async def test_the_calls_of_2017_refuse_invalid_requests() -> None:
     create_group = {"ReplicationGroup": group(EAST, WEST)}
     assert await refused("CreateGlobalTable", create_group) == "TableNotFoundException"
     assert await refused("CreateGlobalTable", create_group, of_2017()) == "GlobalTableAlreadyExistsException"

@@ -96,7 +96,7 @@ async def test_tags_that_are_refused(operation: str, members: dict[str, Any], te
     assert (found.type, found.message) == ("ValidationException", text)
 
 
-async def test_what_tags_may_be_made_of() -> None:
+async def test_tags_may_have_all_allowed_characters_and_lengths() -> None:
     tags = {"k" * 128: "v" * 256, "ключ 表": "café", " ": "a+b-c=d.e_f:g/h@i", "Env": "", "env": "", "myaws:x": ""}
     catalog = Catalog(on_demand())
     await ask(
@@ -133,7 +133,7 @@ CALLS: list[tuple[str, dict[str, Any]]] = [
         ("arn:aws:s3:us-east-1:000000000000:table/abc", "Provided Arn is not a DynamoDB resource arn: "),
     ],
 )
-async def test_what_is_no_table_arn(operation: str, members: dict[str, Any], arn: str, text: str) -> None:
+async def test_an_invalid_table_arn_is_refused(operation: str, members: dict[str, Any], arn: str, text: str) -> None:
     found = await error(operation, {"ResourceArn": arn, **members}, on_demand())
     assert (found.type, found.message) == ("ValidationException", f"{INVALID}{text}{arn}")
 
@@ -228,7 +228,7 @@ async def test_a_policy_that_is_none(policy: str, text: str) -> None:
     assert (found.type, found.message) == ("ValidationException", f"One or more parameter values were invalid: {text}")
 
 
-async def test_what_is_not_built_is_shown_as_disabled() -> None:
+async def test_features_that_are_off_are_shown_as_disabled() -> None:
     catalog = Catalog(on_demand())
     shown = await ask("DescribeTimeToLive", {"TableName": "abc"}, catalog)
     assert shown == {"TimeToLiveDescription": {"TimeToLiveStatus": "DISABLED"}}

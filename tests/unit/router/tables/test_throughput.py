@@ -62,7 +62,7 @@ def test_one_lower_and_one_higher_is_a_decrease() -> None:
         changed_throughput(lowered([MIDNIGHT + second for second in range(4)]), 2_000, 1, MIDNIGHT + 9)
 
 
-def test_what_does_not_change() -> None:
+def test_unchanged_throughput_is_refused() -> None:
     with pytest.raises(ApiError, match="The requested value equals the current value"):
         changed_throughput(Throughput(5, 6), 5, 6, MIDNIGHT)
 

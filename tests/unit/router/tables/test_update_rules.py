@@ -79,7 +79,7 @@ def test_no_change(member: dict[str, Any]) -> None:
     assert refused(member) == NONE
 
 
-def test_what_goes_with_nothing_else() -> None:
+def test_exclusive_changes_are_refused_beside_others() -> None:
     """And of two such changes, the one that is named."""
     for (first, text), (second, _) in combinations(ALONE, 2):
         assert refused(first, second) == refused(second, first) == text
@@ -120,7 +120,7 @@ def test_changes_that_go_together(members: tuple[dict[str, Any], ...]) -> None:
     assert refused(*members) == ""
 
 
-def test_what_the_answer_shows_as_being_updated() -> None:
+def test_only_some_changes_show_the_whole_table_as_updating() -> None:
     """DDB-TABLE-410: the table itself, or only a part of it."""
     whole = [member for member in SINGLE if occupies_table(member)]
     assert whole == [ON_DEMAND, IOPS, STREAM, CLASS, REPLICA, MAKE, DROP]

@@ -109,7 +109,7 @@ def world() -> World:
     return World()
 
 
-def test_what_is_there_is_told_at_once(world: World) -> None:
+def test_existing_changes_are_returned_at_once(world: World) -> None:
     world.write()
     (changes,) = world.read().given
     assert [each.key for each in changes.rows] == [key("a", 1)]
@@ -117,7 +117,7 @@ def test_what_is_there_is_told_at_once(world: World) -> None:
     assert changes.filled
 
 
-def test_who_finds_nothing_waits_for_the_next_change(world: World) -> None:
+def test_a_read_that_finds_nothing_waits_for_the_next_change(world: World) -> None:
     answers = world.read(wait_ms=10 * WAIT_MS_MAX)
     assert answers.given == []
     assert [seconds for seconds, _ in world.timers] == [WAIT_MS_MAX / 1000]
@@ -128,7 +128,7 @@ def test_who_finds_nothing_waits_for_the_next_change(world: World) -> None:
     assert len(answers.given) == 1
 
 
-def test_who_waited_for_a_change_was_not_slow(world: World) -> None:
+def test_a_read_that_waited_for_a_change_is_not_slow(world: World) -> None:
     answers = world.read()
     world.pass_time(WAIT_MS_MAX / 1000)
     world.end_waits()
@@ -136,7 +136,7 @@ def test_who_waited_for_a_change_was_not_slow(world: World) -> None:
     assert answers.received_at == world.manual.now
 
 
-def test_what_came_from_elsewhere_wakes_nobody(world: World) -> None:
+def test_a_write_from_another_region_wakes_no_read(world: World) -> None:
     answers = world.read()
     take(world.leader, [row(key("w", 1), b"{}", make_stamp(NOW_MS, 1), WEST, 1)], 1)
     world.loop.advance(world.hosted)
@@ -170,7 +170,7 @@ def test_a_slow_replicator_that_lost_its_turn_still_confirms_what_it_sent(world:
     assert world.cursor == changes.next
 
 
-def test_who_stands_by_is_told_when_the_region_is_filled() -> None:
+def test_a_standby_reader_learns_when_the_region_is_filled() -> None:
     leader = Leader(table=msgspec.structs.replace(made_global(TABLE_ALONE, EAST, 1), id=7))
     leader.put(item("a", 1))
     leader.apply()
@@ -233,7 +233,7 @@ def test_a_region_that_has_read_everything_is_filled_on() -> None:
 TABLE_ALONE = msgspec.structs.replace(TABLE, region="", origins=(), replicas=())
 
 
-def test_whoever_loses_the_lead_sends_those_who_wait_elsewhere(world: World) -> None:
+def test_a_deposed_leader_refuses_its_waiting_reads(world: World) -> None:
     answers = world.read()
     world.hosted.serving = False
     world.loop.advance(world.hosted)
@@ -255,7 +255,7 @@ def test_a_region_that_takes_nothing_for_too_long_is_cut_off(world: World) -> No
     assert world.read().given[0].cut_off
 
 
-def test_what_was_taken_late_from_elsewhere_cuts_nobody_off(world: World) -> None:
+def test_a_late_write_from_another_region_cuts_no_region_off(world: World) -> None:
     """The link from there was down for long: its changes are old, and have been here for a moment."""
     old = make_stamp(NOW_MS - int(2 * RETENTION * 1000), 0)
     take(world.leader, [row(key("w", 1), b"{}", old, WEST, 1)], 1)

@@ -57,7 +57,7 @@ def test_everything_comes_back_after_a_restart(disk: SimulatedDisk, log: NodeLog
     assert (replica.snapshot_epoch, replica.snapshot_position) == (2, 2)
 
 
-def test_what_was_not_flushed_is_neither_readable_nor_recovered(disk: SimulatedDisk, log: NodeLog) -> None:
+def test_unflushed_entries_are_neither_readable_nor_recovered(disk: SimulatedDisk, log: NodeLog) -> None:
     log.append_entries(P, entries(1, 3))
     assert log.pending()
     assert log.read(P, 1, 1000) == ()
@@ -175,7 +175,7 @@ def test_a_snapshot_beyond_the_log_restarts_it(disk: SimulatedDisk, log: NodeLog
     assert again.read(P, 101, 1000) == entries(101, 2, epoch=2)
 
 
-def test_what_a_snapshot_covers_is_never_replaced(log: NodeLog) -> None:
+def test_entries_that_a_snapshot_covers_are_never_replaced(log: NodeLog) -> None:
     log.append_entries(P, entries(1, 3))
     log.append_snapshot(P, 1, 2)
     with pytest.raises(ValueError, match="snapshot"):

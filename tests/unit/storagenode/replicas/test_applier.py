@@ -40,7 +40,7 @@ def _made(happened: list[str]) -> tuple[Applier, HostedReplica, HostedReplica]:
     return Applier(), first, second
 
 
-def test_what_is_due_comes_before_every_replicas_turn() -> None:
+def test_due_work_comes_before_every_replicas_turn() -> None:
     async def scenario() -> None:
         happened: list[str] = []
         applier, first, second = _made(happened)

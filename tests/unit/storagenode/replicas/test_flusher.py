@@ -70,7 +70,7 @@ async def settle() -> None:
         await asyncio.sleep(0)
 
 
-async def test_what_arrives_during_a_flush_is_the_next_one() -> None:
+async def test_records_that_arrive_during_a_flush_form_the_next_one() -> None:
     log, executor, listener = opened_log(), HeldExecutor(), Listener()
     flusher = Flusher(log, executor, SystemClock())
     running = asyncio.ensure_future(flusher.run())

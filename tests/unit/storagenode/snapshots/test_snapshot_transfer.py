@@ -313,7 +313,7 @@ def test_a_replica_that_gets_its_state_elsewhere_takes_no_snapshot_until_its_fet
     run(story)
 
 
-def test_who_waits_for_anothers_state_has_none_to_give() -> None:
+def test_a_replica_that_awaits_a_snapshot_sends_none() -> None:
     async def story(transfer: Transfer) -> None:
         transfer.source.put(12)
         transfer.source.fake.replica.wanted_snapshot = 20
@@ -455,7 +455,7 @@ def test_an_earlier_stall_of_the_source_does_not_slow_a_transfer() -> None:
 
 
 @pytest.mark.parametrize("wrong", ["cluster", "node", "partition", "state"])
-def test_who_asks_the_wrong_node_gets_nothing(wrong: str) -> None:
+def test_a_request_to_the_wrong_node_gets_no_snapshot(wrong: str) -> None:
     async def story(transfer: Transfer) -> None:
         transfer.source.put(12)
         request = Request(cluster_id="c", from_node=NODE, to_node=SOURCE_NODE, partition=PARTITION, position=10)

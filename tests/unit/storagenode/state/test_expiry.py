@@ -81,7 +81,7 @@ def test_rows_follow_the_items(together: bool) -> None:
     assert rows(leader)
 
 
-def test_what_is_due_goes_and_the_stream_says_by_whom() -> None:
+def test_an_expired_item_is_deleted_and_its_record_names_the_service() -> None:
     """An expired item is deleted, and its stream record names the service as the actor."""
     leader = Leader(table=TTL)
     times = {1: NOW - 60, 2: NOW, 3: NOW + 60, 4: None, 5: NOW - PAST_SECONDS_MAX - 1, 6: NOW - PAST_SECONDS_MAX}

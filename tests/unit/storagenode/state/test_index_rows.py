@@ -55,7 +55,7 @@ def test_rows_come_and_go_and_are_counted() -> None:
     assert (leader.partition.applied.items, leader.partition.applied.size) == (1, 15)
 
 
-def test_what_was_taken_is_not_taken_again() -> None:
+def test_an_applied_index_row_is_not_applied_again() -> None:
     leader = Leader(table=ROWS)
     send(leader, 1, 5, row(b"a", 5))
     leader.apply()
@@ -90,7 +90,7 @@ def test_sources_count_their_own_positions() -> None:
     assert [load_taken(leader.store, source) for source in (1, 2, 3)] == [100, 3, 0]
 
 
-def test_what_was_lost_with_leadership_is_taken_when_it_comes_again() -> None:
+def test_a_row_lost_with_the_leadership_is_applied_when_it_is_resent() -> None:
     leader = Leader(table=ROWS)
     send(leader, 1, 5, row(b"a", 5))
     leader.log.pop()

@@ -247,7 +247,7 @@ def test_whole_items_are_fetched_and_charged_one_by_one() -> None:
     assert reply.size == run(leader, of(KEYS))[0].size
 
 
-def test_what_is_fetched_counts_for_the_size_of_a_page() -> None:
+def test_fetched_items_count_for_the_size_of_a_page() -> None:
     leader = indexed()
     for n in range(6):
         leader.put(item("p", n, b=number(n), d=text("x" * 1000)))

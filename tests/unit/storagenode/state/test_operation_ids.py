@@ -64,7 +64,7 @@ def test_after_a_pause_of_two_generations_nothing_is_remembered() -> None:
     assert (ids.find(1), ids.find(2), len(ids), ids.first_position) == (None, 2, 1, 2)
 
 
-def test_what_a_store_kept_gives_the_same_memory() -> None:
+def test_operation_ids_rebuilt_from_a_store_equal_the_live_ones() -> None:
     random = Random(8)
     live, rebuilt = OperationIds(), OperationIds()
     position, stamp_ms, seen, rows = 1, START, [], []

@@ -129,7 +129,7 @@ def test_a_table_of_one_region_keeps_no_tombstones() -> None:
     assert tombstones(leader) == {}
 
 
-def test_what_was_taken_is_not_taken_again_not_even_after_its_tombstone_has_gone(east: Leader) -> None:
+def test_a_remote_write_is_not_applied_again_after_its_tombstone_has_gone(east: Leader) -> None:
     put = row(KEY, body(), make_stamp(NOW_MS, 1), WEST, 1)
     take(east, [put], 1)
     take(east, [row(KEY, None, make_stamp(NOW_MS, 2), WEST, 2)], 2)
@@ -253,7 +253,7 @@ def test_a_region_that_is_cut_off_holds_nothing_back_and_stays_so_after_a_restar
     assert set(east.partition.readers.positions) == {region_reader(3)}
 
 
-def test_what_was_taken_late_stands_in_the_order_of_this_partitions_clock(east: Leader) -> None:
+def test_a_late_remote_write_is_ordered_by_this_partitions_clock(east: Leader) -> None:
     """Streams find times by halving, and trim by them: a change of hours ago must not look like one."""
     old = make_stamp(NOW_MS - 7_200_000, 0)
     east.put(item("a", 2))

@@ -118,7 +118,7 @@ def test_a_fill_names_items_by_number_and_by_bytes(east: Leader) -> None:
     assert through.startswith(layout.ITEM)
 
 
-def test_how_far_a_region_has_come(east: Leader) -> None:
+def test_a_regions_progress_is_reported(east: Leader) -> None:
     def state(region: str = WEST, taken: int = 0) -> storage_pb2.RegionReply:
         return reads.state_of(east.store, east.partition.readers, number(region), taken)
 
@@ -141,7 +141,7 @@ def test_how_far_a_region_has_come(east: Leader) -> None:
     assert state().tombstones
 
 
-def test_what_came_from_elsewhere_keeps_nobody_waiting(east: Leader) -> None:
+def test_a_write_from_another_region_keeps_no_region_waiting(east: Leader) -> None:
     take(east, [row(key("b", 1), body("b"), make_stamp(NOW_MS, 1), WEST, 1)], 1)
     state = reads.state_of(east.store, east.partition.readers, number(SOUTH))
     assert (state.waiting, state.settled) == (0, east.partition.applied.stamp)

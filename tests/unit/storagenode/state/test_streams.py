@@ -76,7 +76,7 @@ def test_records_show_what_the_view_says(view: StreamView) -> None:
     assert all(record.time_ms == NOW_MS and not record.by_service for record in reply.records)
 
 
-def test_what_changes_nothing_has_no_record() -> None:
+def test_a_write_that_changes_nothing_has_no_record() -> None:
     """Also when only the order of a map's or set's members differs."""
     leader = Leader(table=streamed())
     leader.put(item("a", 1, m={"M": {"x": {"N": "1"}, "y": {"N": "2"}}}))

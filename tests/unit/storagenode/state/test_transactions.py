@@ -281,7 +281,7 @@ def test_cancelled_marks_leave_no_trace(leader: Leader) -> None:
 
 
 @pytest.mark.parametrize("applied", [False, True])
-def test_whatever_meets_a_mark_conflicts(leader: Leader, applied: bool) -> None:
+def test_any_write_to_a_locked_item_conflicts(leader: Leader, applied: bool) -> None:
     leader.decide(prepare(add("a", 1, 1), check("b", 1, MISSING), operation_id=9, attempt="x"))
     if applied:
         leader.apply()

@@ -229,7 +229,7 @@ def test_a_damaged_row_ends_the_entry_and_leaves_nothing_of_its_write_in_flight(
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_what_is_decided_together_ends_as_if_decided_one_by_one(seed: int) -> None:
+def test_grouped_writes_end_as_if_decided_one_by_one(seed: int) -> None:
     random = Random(seed)
     grouped, single = Leader(), Leader()
     operation_id = 0

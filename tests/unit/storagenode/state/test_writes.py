@@ -45,7 +45,7 @@ def accepted(decision: object) -> storage_pb2.WriteReply:
     return decision.reply
 
 
-def test_what_is_proposed_is_not_read_before_it_is_applied() -> None:
+def test_a_proposed_write_is_not_read_before_it_is_applied() -> None:
     leader = Leader()
     assert isinstance(leader.put(item("a", 1)), Propose)
     assert leader.get("a", 1) is None
@@ -114,7 +114,7 @@ def test_sizes_before_and_after_are_told_for_capacity() -> None:
     ("update", "creates"),
     [("REMOVE a", False), ("DELETE s :s", False), (None, True), ("SET a = :a", True), ("ADD n :n REMOVE a", True)],
 )
-def test_which_updates_create_a_missing_item(update: str | None, creates: bool) -> None:
+def test_only_some_updates_create_a_missing_item(update: str | None, creates: bool) -> None:
     # An update that only removes creates no item; one without any action does.
     values: dict[str, AttributeValue] = {":s": {"SS": ["x"]}, ":a": {"S": "x"}, ":n": {"N": "1"}}
     used = {name: value for name, value in values.items() if update and name in update}

@@ -167,7 +167,7 @@ def test_space_tells_what_is_free_in_the_file(tmp_path: Path) -> None:
     assert restored(stores, data, 1, 2).space().file < thinned.file / 5
 
 
-def test_whoever_copies_a_store_hears_that_it_was_closed(tmp_path: Path) -> None:
+def test_a_copy_learns_that_its_store_was_closed(tmp_path: Path) -> None:
     store = make_stores("lmdb", tmp_path).open(1, 2)
     fill(store, 0, 3000)
     copy = store.copy()

@@ -171,7 +171,7 @@ def test_a_store_of_an_older_release_is_summed_when_it_is_opened(
     store.close()
 
 
-def test_what_replicas_hold_as_it_happens_is_not_summed() -> None:
+def test_rows_that_may_differ_between_replicas_are_not_summed() -> None:
     store = MemoryStore()
     store.write(WriteBatch(Applied(3), changes=[(3, 0, b"change")]))
     assert store.row_sum() == 0

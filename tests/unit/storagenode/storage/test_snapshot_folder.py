@@ -50,7 +50,7 @@ def test_a_manifest_comes_back_and_a_changed_byte_is_noticed() -> None:
 
 
 @pytest.mark.parametrize("size", [0, 1, CHUNK_BYTES, 2 * CHUNK_BYTES + 5])
-def test_what_was_written_is_there_after_a_power_cut(disk: SimulatedDisk, size: int) -> None:
+def test_a_written_snapshot_survives_a_power_cut(disk: SimulatedDisk, size: int) -> None:
     content = Random(1).randbytes(size)
     put(open_folder(disk), 10, content)
     disk.crash(Random(2))
@@ -89,7 +89,7 @@ def test_a_snapshot_that_ends_during_the_drop_can_still_be_removed(disk, monkeyp
     assert disk.list("data/snapshots") == []
 
 
-def test_what_never_became_a_snapshot_leaves_nothing(disk: SimulatedDisk) -> None:
+def test_an_unfinished_snapshot_leaves_no_file(disk: SimulatedDisk) -> None:
     folder = open_folder(disk)
     writer = folder.begin(PARTITION, REPLICA, 10)
     writer.write(b"half")
@@ -148,7 +148,7 @@ def test_a_crash_at_any_moment_leaves_the_old_one_or_the_new_one_whole(seed: int
     assert b"".join(folder.chunks(snapshot)) == contents[snapshot.position]
 
 
-def test_who_removes_a_snapshot_second_has_nothing_to_do(disk: SimulatedDisk) -> None:
+def test_removing_a_snapshot_twice_is_harmless(disk: SimulatedDisk) -> None:
     folder = open_folder(disk)
     older, newest = put(folder, 10, b"x"), put(folder, 11, b"y")
     folder.remove(older)

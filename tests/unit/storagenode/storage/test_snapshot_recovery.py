@@ -114,7 +114,7 @@ def test_of_two_snapshots_the_newest_counts(folder: SnapshotFolder, stores: Memo
     assert recover(folder, stores, 0)[0].applied().position == 28
 
 
-def test_what_was_fetched_but_never_installed_goes(folder: SnapshotFolder, stores: MemoryStores) -> None:
+def test_a_fetched_snapshot_that_was_never_installed_is_removed(folder: SnapshotFolder, stores: MemoryStores) -> None:
     put_snapshot(folder, 20)
     put_snapshot(folder, 200, OTHER)
     assert recover(folder, stores, 0)[0].applied().position == 20
@@ -146,7 +146,7 @@ def test_a_log_from_the_beginning_needs_no_snapshot(folder: SnapshotFolder, stor
 
 
 @pytest.mark.parametrize("ahead", ["store", "snapshot"])
-def test_what_is_ahead_of_the_log_stops_the_node_in_one_sentence(
+def test_a_state_ahead_of_the_log_stops_the_node_in_one_sentence(
     folder: SnapshotFolder, stores: MemoryStores, ahead: str
 ) -> None:
     if ahead == "snapshot":

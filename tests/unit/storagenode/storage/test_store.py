@@ -150,7 +150,7 @@ def test_a_scan_sees_one_moment(store: Store) -> None:
         assert list(rows) == [(b"b", b"1"), (b"c", b"1")]
 
 
-def test_what_apply_rests_on_is_kept_with_it(stores: Stores) -> None:
+def test_the_applied_position_and_metadata_survive_a_reopening(stores: Stores) -> None:
     store = stores.open(1, 2)
     applied = Applied(7, 3, 1 << 63, 5, 1 << 40)
     store.write(WriteBatch(applied, meta={b"schema": b"v1", b"gone": b""}))

@@ -10,7 +10,7 @@ HOUR, ALLOWED = 3600.0, 32 << 20
 
 
 @pytest.mark.parametrize("gigabytes", [10, 20, 40])
-def test_what_there_is_is_looked_at_before_the_next_round_and_not_much_sooner(gigabytes: int) -> None:
+def test_the_scrub_ends_before_the_next_round_and_not_much_sooner(gigabytes: int) -> None:
     taken = (gigabytes << 30) / rate(gigabytes << 30, HOUR, ALLOWED)
     assert HOUR * SHARE_OF_INTERVAL / 4 < taken < HOUR * SHARE_OF_INTERVAL
 
