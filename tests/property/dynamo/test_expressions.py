@@ -90,7 +90,7 @@ def test_printed_conditions_read_the_same(tree: raw.Condition) -> None:
 
 @unhurried
 @given(raw_updates())
-def test_printed_updates_read_the_same(update: raw.Update) -> None:
+def test_printed_updates_read_the_same(update: raw.RawUpdate) -> None:
     assert parse_update(update_text(update)) == update
 
 
@@ -115,7 +115,7 @@ def test_conditions_hold_or_not(tree: raw.Condition, item: Item, request_values:
     before = deepcopy(item)
     answer = holds(expressions.condition, item, expressions.values)
     assert item == before
-    opposite = compiled("condition", condition_text(raw.Not(tree)), request_values)
+    opposite = compiled("condition", condition_text(raw.RawNot(tree)), request_values)
     assert opposite is not None
     assert opposite.condition is not None
     assert holds(opposite.condition, item, opposite.values) is not answer
@@ -126,7 +126,7 @@ def test_conditions_hold_or_not(tree: raw.Condition, item: Item, request_values:
 def test_and_is_both_and_or_is_either(
     left: raw.Condition, right: raw.Condition, item: Item, request_values: dict[str, AttributeValue]
 ) -> None:
-    trees = (left, right, raw.Logical("AND", left, right), raw.Logical("OR", left, right))
+    trees = (left, right, raw.RawLogical("AND", left, right), raw.RawLogical("OR", left, right))
     answers = []
     for tree in trees:
         expressions = compiled("filter", condition_text(tree), request_values)
@@ -141,7 +141,7 @@ def test_and_is_both_and_or_is_either(
 @unhurried
 @given(raw_updates(), _items, _request_values)
 def test_updates_apply_or_are_refused(
-    update: raw.Update, item: Item, request_values: dict[str, AttributeValue]
+    update: raw.RawUpdate, item: Item, request_values: dict[str, AttributeValue]
 ) -> None:
     expressions = compiled("update", update_text(update), request_values)
     if expressions is None or expressions.update is None:

@@ -62,22 +62,24 @@ arbitrary_texts: st.SearchStrategy[str] = st.one_of(
 """Texts that are rarely expressions, but often look like them."""
 
 _steps: st.SearchStrategy[str | int] = st.sampled_from(["a", "b", *NAMES]) | st.integers(0, 3)
-paths: st.SearchStrategy[raw.Path] = st.builds(
-    lambda head, rest: raw.Path((head, *rest)), st.sampled_from(["a", "b", "c", *NAMES]), st.lists(_steps, max_size=3)
+paths: st.SearchStrategy[raw.RawPath] = st.builds(
+    lambda head, rest: raw.RawPath((head, *rest)),
+    st.sampled_from(["a", "b", "c", *NAMES]),
+    st.lists(_steps, max_size=3),
 )
-raw_values: st.SearchStrategy[raw.Value] = st.builds(raw.Value, st.sampled_from(VALUES))
+raw_values: st.SearchStrategy[raw.RawValue] = st.builds(raw.RawValue, st.sampled_from(VALUES))
 
 
-def _call(name: str, *arguments: st.SearchStrategy[Any]) -> st.SearchStrategy[raw.Call]:
-    return st.builds(lambda *given: raw.Call(name, given), *arguments)
+def _call(name: str, *arguments: st.SearchStrategy[Any]) -> st.SearchStrategy[raw.RawCall]:
+    return st.builds(lambda *given: raw.RawCall(name, given), *arguments)
 
 
 operands: st.SearchStrategy[raw.Operand] = paths | raw_values | _call("size", paths)
 
 _terms: st.SearchStrategy[raw.Condition] = st.one_of(
-    st.builds(raw.Compare, st.sampled_from(COMPARATORS), operands, operands),
-    st.builds(raw.Between, operands, operands, operands),
-    st.builds(raw.In, operands, st.lists(operands, min_size=1, max_size=4).map(tuple)),
+    st.builds(raw.RawCompare, st.sampled_from(COMPARATORS), operands, operands),
+    st.builds(raw.RawBetween, operands, operands, operands),
+    st.builds(raw.RawIn, operands, st.lists(operands, min_size=1, max_size=4).map(tuple)),
     _call("attribute_exists", paths),
     _call("attribute_not_exists", paths),
     _call("attribute_type", paths, raw_values),
@@ -87,16 +89,16 @@ _terms: st.SearchStrategy[raw.Condition] = st.one_of(
 
 
 def _joined(conditions: st.SearchStrategy[raw.Condition]) -> st.SearchStrategy[raw.Condition]:
-    return st.builds(raw.Not, conditions) | st.builds(
-        raw.Logical, st.sampled_from(["AND", "OR"]), conditions, conditions
+    return st.builds(raw.RawNot, conditions) | st.builds(
+        raw.RawLogical, st.sampled_from(["AND", "OR"]), conditions, conditions
     )
 
 
 raw_conditions: st.SearchStrategy[raw.Condition] = st.recursive(_terms, _joined, max_leaves=8)
 
-_number = st.just(raw.Value(":number"))
-_list = st.just(raw.Value(":list"))
-_set = st.just(raw.Value(":set"))
+_number = st.just(raw.RawValue(":number"))
+_list = st.just(raw.RawValue(":list"))
+_set = st.just(raw.RawValue(":set"))
 _numeric: st.SearchStrategy[raw.Operand] = _number | _call("if_not_exists", paths, _number) | paths
 _lists: st.SearchStrategy[raw.Operand] = st.recursive(
     _list, lambda inner: _call("if_not_exists", paths, inner), max_leaves=4
@@ -107,7 +109,7 @@ _assignable: st.SearchStrategy[raw.Operand] = st.one_of(
     _call("if_not_exists", paths, raw_values),
     _lists,
     _call("list_append", _lists, _lists),
-    st.builds(raw.Arithmetic, st.sampled_from(["+", "-"]), _numeric, _numeric),
+    st.builds(raw.RawArithmetic, st.sampled_from(["+", "-"]), _numeric, _numeric),
 )
 _OPERANDS: dict[raw.Section, st.SearchStrategy[Any]] = {
     "SET": _assignable,
@@ -118,7 +120,7 @@ _OPERANDS: dict[raw.Section, st.SearchStrategy[Any]] = {
 
 
 @st.composite
-def raw_updates(draw: Callable[..., Any]) -> raw.Update:
+def raw_updates(draw: Callable[..., Any]) -> raw.RawUpdate:
     """Updates whose sections are all different; paths seldom overlap, as most begin with different names."""
     sections = draw(st.lists(st.sampled_from(sorted(_OPERANDS)), min_size=1, max_size=3, unique=True))
     actions = []
@@ -126,8 +128,8 @@ def raw_updates(draw: Callable[..., Any]) -> raw.Update:
         for _ in range(draw(st.integers(1, 2))):
             head = draw(st.sampled_from("abcdef"))
             tail = draw(st.lists(_steps, max_size=2) if draw(st.booleans()) else st.just([]))
-            actions.append(raw.Action(section, raw.Path((head, *tail)), draw(_OPERANDS[section])))
-    return raw.Update(tuple(actions), tuple(sections))
+            actions.append(raw.RawAction(section, raw.RawPath((head, *tail)), draw(_OPERANDS[section])))
+    return raw.RawUpdate(tuple(actions), tuple(sections))
 
 
 # --- printing ---
@@ -136,17 +138,17 @@ def raw_updates(draw: Callable[..., Any]) -> raw.Update:
 def condition_text(node: raw.Condition) -> str:
     """A text that reads as this tree: every condition within another stands in brackets."""
     match node:
-        case raw.Logical(operator, left, right):
+        case raw.RawLogical(operator, left, right):
             return f"{_bracketed(left)} {operator} {_bracketed(right)}"
-        case raw.Not(condition):
+        case raw.RawNot(condition):
             return f"NOT {_bracketed(condition)}"
-        case raw.Compare(operator, first, second):
+        case raw.RawCompare(operator, first, second):
             return f"{operand_text(first)} {operator} {operand_text(second)}"
-        case raw.Between(operand, low, high):
+        case raw.RawBetween(operand, low, high):
             return f"{operand_text(operand)} BETWEEN {operand_text(low)} AND {operand_text(high)}"
-        case raw.In(operand, choices):
+        case raw.RawIn(operand, choices):
             return f"{operand_text(operand)} IN ({', '.join(map(operand_text, choices))})"
-        case raw.Call():
+        case raw.RawCall():
             return operand_text(node)
 
 
@@ -156,13 +158,13 @@ def _bracketed(node: raw.Condition) -> str:
 
 def operand_text(operand: raw.Operand) -> str:
     match operand:
-        case raw.Path(steps):
+        case raw.RawPath(steps):
             return path_text(steps)
-        case raw.Value(name):
+        case raw.RawValue(name):
             return name
-        case raw.Call(name, arguments):
+        case raw.RawCall(name, arguments):
             return f"{name}({', '.join(map(operand_text, arguments))})"
-        case raw.Arithmetic(operator, left, right):
+        case raw.RawArithmetic(operator, left, right):
             return f"{operand_text(left)} {operator} {operand_text(right)}"
 
 
@@ -170,7 +172,7 @@ def path_text(steps: tuple[str | int, ...]) -> str:
     return "".join([f"[{step}]" if isinstance(step, int) else f".{step}" for step in steps]).removeprefix(".")
 
 
-def update_text(update: raw.Update) -> str:
+def update_text(update: raw.RawUpdate) -> str:
     parts = []
     for section in update.sections:
         actions = [_action_text(action) for action in update.actions if action.section == section]
@@ -178,7 +180,7 @@ def update_text(update: raw.Update) -> str:
     return " ".join(parts)
 
 
-def _action_text(action: raw.Action) -> str:
+def _action_text(action: raw.RawAction) -> str:
     path = path_text(action.path.steps)
     if action.operand is None:
         return path

@@ -43,7 +43,7 @@ _UPDATE_CALLS_MAX = 300
 _COMPARATORS = frozenset(["=", "<>", "<", "<=", ">", ">="])
 _CONDITION_KEYWORDS = frozenset(["AND", "OR", "NOT", "BETWEEN", "IN"])
 _SECTIONS = frozenset(["SET", "REMOVE", "ADD", "DELETE"])
-_OPERANDS = (raw.Path, raw.Value, raw.Call)
+_OPERANDS = (raw.RawPath, raw.RawValue, raw.RawCall)
 
 _Rule: TypeAlias = Generator[Any, Any, Any]
 
@@ -58,10 +58,10 @@ def parse_condition(text: str) -> raw.Condition:
     return cast(raw.Condition, parser.whole(parser.condition()))
 
 
-def parse_update(text: str) -> raw.Update:
+def parse_update(text: str) -> raw.RawUpdate:
     """The raw tree of an update; raises `MalformedError`."""
     parser = _Parser(text, _SECTIONS, _UPDATE_CALLS_MAX)
-    return cast(raw.Update, parser.whole(parser.update()))
+    return cast(raw.RawUpdate, parser.whole(parser.update()))
 
 
 def parse_projection(text: str) -> raw.Projection:
@@ -117,12 +117,12 @@ class _Parser:
 
     def _chain(self, operator: Literal["AND", "OR"], rule: Callable[[bool], _Rule], bracket: bool) -> _Rule:
         terms = [(yield rule(bracket))]
-        if isinstance(terms[0], (raw.Path, raw.Value)):  # an operand in brackets, compared with something outside
+        if isinstance(terms[0], (raw.RawPath, raw.RawValue)):  # an operand in brackets, compared with something outside
             return terms[0]
         while self._accept_keyword(operator):
             self._operators += 1
             terms.append((yield rule(False)))
-        return balanced(partial(raw.Logical, operator), terms)
+        return balanced(partial(raw.RawLogical, operator), terms)
 
     def _negation(self, bracket: bool) -> _Rule:
         negations = 0
@@ -131,7 +131,7 @@ class _Parser:
         self._operators += negations
         condition = yield self._term(bracket and not negations)
         for _ in range(negations):
-            condition = raw.Not(condition)
+            condition = raw.RawNot(condition)
         return condition
 
     def _term(self, bracket: bool) -> _Rule:
@@ -145,7 +145,7 @@ class _Parser:
         comparison = yield self._comparison(first)
         if comparison is not None:
             return comparison
-        if isinstance(first, raw.Call) or (bracket and self._token.text == ")"):
+        if isinstance(first, raw.RawCall) or (bracket and self._token.text == ")"):
             return first
         raise self._unexpected()
 
@@ -155,22 +155,22 @@ class _Parser:
         if symbol in _COMPARATORS:
             self._take()
             self._operators += 1
-            return raw.Compare(cast(Any, symbol), first, (yield self._operand()))
+            return raw.RawCompare(cast(Any, symbol), first, (yield self._operand()))
         if self._accept_keyword("BETWEEN"):
             self._operators += 1
             low = yield self._operand()
             if not self._accept_keyword("AND"):
                 raise self._unexpected()
-            return raw.Between(first, low, (yield self._operand()))
+            return raw.RawBetween(first, low, (yield self._operand()))
         if self._accept_keyword("IN"):
             self._operators += 1
-            return raw.In(first, (yield self._operands()))
+            return raw.RawIn(first, (yield self._operands()))
         return None
 
     # --- updates ---
 
     def update(self) -> _Rule:
-        actions: list[raw.Action] = []
+        actions: list[raw.RawAction] = []
         sections: list[raw.Section] = []
         while not sections or self._token.kind != "end":
             section = self._section()
@@ -179,7 +179,7 @@ class _Parser:
                 actions.append((yield self._action(section)))
                 if not self._accept(","):
                     break
-        return raw.Update(tuple(actions), tuple(sections))
+        return raw.RawUpdate(tuple(actions), tuple(sections))
 
     def _section(self) -> raw.Section:
         word = self._token.text.upper()
@@ -191,18 +191,18 @@ class _Parser:
     def _action(self, section: raw.Section) -> _Rule:
         path = self._path()
         if section == "REMOVE":
-            return raw.Action(section, path, None)
+            return raw.RawAction(section, path, None)
         if section == "SET":
             self._expect("=")
-            return raw.Action(section, path, (yield self._sum()))
+            return raw.RawAction(section, path, (yield self._sum()))
         if self._token.kind != "value":
             raise self._unexpected()
-        return raw.Action(section, path, raw.Value(self._take()))
+        return raw.RawAction(section, path, raw.RawValue(self._take()))
 
     def _sum(self) -> _Rule:
         if self._token.text == "(":
             left = yield self._bracket(self._sum)
-            if isinstance(left, raw.Arithmetic):
+            if isinstance(left, raw.RawArithmetic):
                 return left
         else:
             left = yield self._operand()
@@ -211,7 +211,7 @@ class _Parser:
             return left
         self._take()
         self._operators += 1
-        return raw.Arithmetic(cast(Any, operator), left, (yield self._operand()))
+        return raw.RawArithmetic(cast(Any, operator), left, (yield self._operand()))
 
     # --- projections ---
 
@@ -229,7 +229,7 @@ class _Parser:
         if token.text == "(":
             return self._longer_path((yield self._bracket(self._operand)))
         if token.kind == "value":
-            return raw.Value(self._take())
+            return raw.RawValue(self._take())
         if token.kind == "word" and self._tokens[self._position + 1].text == "(" and not self._at_keyword():
             return (yield self._call())
         return self._path()
@@ -248,7 +248,7 @@ class _Parser:
         self._calls += 1
         if self._calls > self._calls_max:
             raise MalformedError(f"The function is not allowed to be used this way in an expression; function: {name}")
-        call = raw.Call(name, (yield self._operands()))
+        call = raw.RawCall(name, (yield self._operands()))
         self._calls -= 1
         return call
 
@@ -264,16 +264,16 @@ class _Parser:
         self._bracketed = inner
         return inner
 
-    def _path(self) -> raw.Path:
+    def _path(self) -> raw.RawPath:
         return self._steps([self._step()])
 
     def _longer_path(self, head: Any) -> Any:
         """A path that continues after parentheses: `(a).b`."""
-        if isinstance(head, raw.Path) and self._token.text in (".", "["):
+        if isinstance(head, raw.RawPath) and self._token.text in (".", "["):
             return self._steps(list(head.steps))
         return head
 
-    def _steps(self, steps: list[str | int]) -> raw.Path:
+    def _steps(self, steps: list[str | int]) -> raw.RawPath:
         while True:
             if self._accept("."):
                 steps.append(self._step())
@@ -283,7 +283,7 @@ class _Parser:
                 steps.append(int(self._take()))
                 self._expect("]")
             else:
-                return raw.Path(tuple(steps))
+                return raw.RawPath(tuple(steps))
 
     def _step(self) -> str:
         if self._token.kind == "name" or (self._token.kind == "word" and not self._at_keyword()):

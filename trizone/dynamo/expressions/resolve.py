@@ -37,21 +37,21 @@ class Resolver:
     def condition(self, node: raw.Condition) -> tree.Condition:
         """The resolved condition. Recurses once per level; the operator limit bounds the depth."""
         match node:
-            case raw.Logical(operator, left, right):
+            case raw.RawLogical(operator, left, right):
                 resolved = self.condition(left)
                 return (tree.And if operator == "AND" else tree.Or)(resolved, self.condition(right))
-            case raw.Not(condition):
+            case raw.RawNot(condition):
                 return tree.Not(self.condition(condition))
-            case raw.Compare():
+            case raw.RawCompare():
                 return self._compare(node)
-            case raw.Between():
+            case raw.RawBetween():
                 return self._between(node)
-            case raw.In():
+            case raw.RawIn():
                 return self._in(node)
-            case raw.Call():
+            case raw.RawCall():
                 return self._condition_call(node)
 
-    def _compare(self, node: raw.Compare) -> tree.Condition:
+    def _compare(self, node: raw.RawCompare) -> tree.Condition:
         left, right = self._operand(node.left), self._operand(node.right)
         _check_distinct(node.operator, left, right)
         if node.operator not in ("=", "<>"):
@@ -59,7 +59,7 @@ class Resolver:
             self._require(right, types.ORDERED, node.operator)
         return tree.Compare(node.operator, left, right)
 
-    def _between(self, node: raw.Between) -> tree.Condition:
+    def _between(self, node: raw.RawBetween) -> tree.Condition:
         operand, low, high = self._operand(node.operand), self._operand(node.low), self._operand(node.high)
         _check_distinct("BETWEEN", operand, low, high)
         for each in (operand, low, high):
@@ -68,7 +68,7 @@ class Resolver:
             self.checks.append(types.bounds(low.slot, high.slot))
         return tree.Between(operand, low, high)
 
-    def _in(self, node: raw.In) -> tree.Condition:
+    def _in(self, node: raw.RawIn) -> tree.Condition:
         operand = self._operand(node.operand)
         choices = tuple([self._operand(choice) for choice in node.choices])
         if len(choices) > CHOICES_MAX:
@@ -78,7 +78,7 @@ class Resolver:
         _check_distinct("IN", operand, *choices)
         return tree.In(operand, choices)
 
-    def _condition_call(self, call: raw.Call) -> tree.Condition:
+    def _condition_call(self, call: raw.RawCall) -> tree.Condition:
         arguments = [self._operand(argument) for argument in call.arguments]
         first = arguments[0]
         if call.name in ("attribute_exists", "attribute_not_exists"):
@@ -103,13 +103,13 @@ class Resolver:
 
     # --- updates ---
 
-    def update(self, update: raw.Update) -> tree.Update:
+    def update(self, update: raw.RawUpdate) -> tree.Update:
         """The resolved update. Its paths are compared last (measured, October 2026: ExtendDB, semantics/mod.rs)."""
         actions = tuple([self._action(action, self._path(action.path)) for action in update.actions])
         check_apart([action.path.steps for action in actions])
         return actions
 
-    def _action(self, action: raw.Action, path: tree.Path) -> tree.Action:
+    def _action(self, action: raw.RawAction, path: tree.Path) -> tree.Action:
         if action.operand is None:
             return tree.Remove(path)
         if action.section == "SET":
@@ -123,13 +123,13 @@ class Resolver:
 
     def _update_operand(self, operand: raw.Operand) -> tree.Operand:
         """Uses one stack frame per level, since function calls can nest a few hundred deep."""
-        if isinstance(operand, raw.Arithmetic):
+        if isinstance(operand, raw.RawArithmetic):
             left = self._update_operand(operand.left)
             right = self._update_operand(operand.right)
             self._require(left, types.NUMBER, operand.operator)
             self._require(right, types.NUMBER, operand.operator)
             return tree.Arithmetic(operand.operator, left, right)
-        if not isinstance(operand, raw.Call):
+        if not isinstance(operand, raw.RawCall):
             return self._operand(operand)
         first = self._update_operand(operand.arguments[0])
         second = self._update_operand(operand.arguments[1])
@@ -151,11 +151,11 @@ class Resolver:
 
     def _operand(self, operand: raw.Operand) -> tree.Operand:
         match operand:
-            case raw.Path():
+            case raw.RawPath():
                 return self._path(operand)
-            case raw.Value(name):
+            case raw.RawValue(name):
                 return self._value(name)
-            case raw.Call(_, (argument,)):  # size: the only function that `shape` lets through
+            case raw.RawCall(_, (argument,)):  # size: the only function that `shape` lets through
                 return self._size(self._operand(argument))
         raise AssertionError(operand)
 
@@ -172,7 +172,7 @@ class Resolver:
         self.used_values.add(name)
         return tree.Value(slot)
 
-    def _path(self, path: raw.Path) -> tree.Path:
+    def _path(self, path: raw.RawPath) -> tree.Path:
         steps = tuple([self._step(step) for step in path.steps])
         check_depth(steps)
         attribute = cast(str, steps[0])

@@ -27,22 +27,22 @@ _OPERANDS = _CONDITION_FUNCTIONS | _OPERAND_FUNCTIONS | _UPDATE_FUNCTIONS
 def check_condition(node: raw.Condition) -> None:
     """Raises `MalformedError` for a condition whose words or functions are wrong."""
     match node:
-        case raw.Logical(_, left, right):
+        case raw.RawLogical(_, left, right):
             check_condition(left)
             check_condition(right)
-        case raw.Not(condition):
+        case raw.RawNot(condition):
             check_condition(condition)
-        case raw.Call():
+        case raw.RawCall():
             _check_condition_call(node, _CONDITION_FUNCTIONS)
-        case raw.Compare(_, left_operand, right_operand):
+        case raw.RawCompare(_, left_operand, right_operand):
             _check_operands(left_operand, right_operand)
-        case raw.Between(operand, low, high):
+        case raw.RawBetween(operand, low, high):
             _check_operands(operand, low, high)
-        case raw.In(operand, choices):
+        case raw.RawIn(operand, choices):
             _check_operands(operand, *choices)
 
 
-def check_update(update: raw.Update) -> None:
+def check_update(update: raw.RawUpdate) -> None:
     """Raises `MalformedError` for an update whose words, functions or sections are wrong."""
     for action in update.actions:
         _check_path(action.path)
@@ -61,13 +61,13 @@ def check_projection(paths: raw.Projection) -> None:
 
 def _check_operands(*operands: raw.Operand) -> None:
     for operand in operands:
-        if isinstance(operand, raw.Call):
+        if isinstance(operand, raw.RawCall):
             _check_condition_call(operand, _OPERAND_FUNCTIONS)
-        elif isinstance(operand, raw.Path):
+        elif isinstance(operand, raw.RawPath):
             _check_path(operand)
 
 
-def _check_condition_call(call: raw.Call, allowed: dict[str, int]) -> None:
+def _check_condition_call(call: raw.RawCall, allowed: dict[str, int]) -> None:
     _check_function(call)
     if call.name in _UPDATE_FUNCTIONS:
         raise MalformedError(f"The function is not allowed in a condition expression; function: {call.name}")
@@ -81,12 +81,12 @@ def _check_update_operand(operand: raw.Operand, *, inner: bool = False) -> None:
     """`inner`: the operand is one of a function or of a sum, which may not be list_append (measured, October 2026:
     ExtendDB, semantics/mod.rs)."""
     match operand:
-        case raw.Path():
+        case raw.RawPath():
             _check_path(operand)
-        case raw.Arithmetic(_, left, right):
+        case raw.RawArithmetic(_, left, right):
             _check_update_operand(left, inner=True)
             _check_update_operand(right, inner=True)
-        case raw.Call(name, arguments):
+        case raw.RawCall(name, arguments):
             _check_function(operand)
             if name not in _UPDATE_FUNCTIONS:
                 raise MalformedError(f"The function is not allowed in an update expression; function: {name}")
@@ -101,12 +101,12 @@ def _misplaced(function: str) -> MalformedError:
     return MalformedError(f"The function is not allowed to be used this way in an expression; function: {function}")
 
 
-def _check_function(call: raw.Call) -> None:
+def _check_function(call: raw.RawCall) -> None:
     if call.name not in _OPERANDS:
         raise MalformedError(f"Invalid function name; function: {call.name}")
 
 
-def _check_count(call: raw.Call) -> None:
+def _check_count(call: raw.RawCall) -> None:
     if len(call.arguments) != _OPERANDS[call.name]:
         raise MalformedError(
             "Incorrect number of operands for operator or function; "
@@ -114,7 +114,7 @@ def _check_count(call: raw.Call) -> None:
         )
 
 
-def _check_path(path: raw.Path) -> None:
+def _check_path(path: raw.RawPath) -> None:
     for step in path.steps:
         if isinstance(step, int):
             if step > INDEX_MAX:
