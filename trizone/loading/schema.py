@@ -10,7 +10,7 @@ from trizone.client.router_client import RouterClient
 from trizone.cluster.runtime.text_files import decode_text
 from trizone.dynamo.definition.members import attribute_definitions, key_schema
 from trizone.dynamo.definition.spec import TableSpec
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import KeySchema
 from trizone.errors import CommandError
 from trizone.router.shapes.model import shapes
@@ -58,6 +58,8 @@ def schema_with_keys(types: dict[str, str]) -> TableSpec:
 
 def create_table(client: RouterClient, name: str, schema: TableSpec) -> None:
     """Create the table, wait for it, and set its time to live. Raises ApiError."""
+    if schema.defect:
+        raise validation(f"The schema of {name} is not valid: {schema.defect}")
     client.create_and_wait(schema.request | {"TableName": name})
     if schema.ttl_attribute:
         wanted = {"Enabled": True, "AttributeName": schema.ttl_attribute}

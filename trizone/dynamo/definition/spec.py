@@ -48,6 +48,8 @@ class TableSpec:
     """The regions of a global table, the local one first."""
     is_strong: bool = False
     witnesses: tuple[str, ...] = ()
+    defect: str = ""
+    """Why no table may be created from the JSON that this came from. Items can still be loaded into an existing one."""
 
     @classmethod
     def from_request(cls, request: dict[str, Any]) -> TableSpec:
@@ -84,7 +86,8 @@ class TableSpec:
         request = _creation_request(given)
         validate({"TableName": "any", **request})
         spec = cls.from_request(request)
-        _check_consistent(spec, request)
+        _check_keys(spec)
+        spec = replace(spec, defect=_defect_in(request, spec))
         match given:
             case {"TimeToLiveDescription": {"TimeToLiveStatus": "ENABLED" | "ENABLING"} as ttl}:
                 return replace(spec, ttl_attribute=ttl["AttributeName"])
@@ -170,14 +173,18 @@ def _creation_request(given: dict[str, Any]) -> dict[str, Any]:
     return request
 
 
-def _check_consistent(spec: TableSpec, request: dict[str, Any]) -> None:
-    """Raise ValueError for a key that items cannot be checked against, or a mistake that the conversion would hide."""
+def _check_keys(spec: TableSpec) -> None:
+    """Raise ValueError for a key that items cannot be checked against."""
     if len(spec.keys.hash) != 1:
         raise ValueError("KeySchema must have exactly one key of the type HASH")
     if undefined := members.used_attributes(spec.table) - spec.attribute_types.keys():
         raise ValueError(f"AttributeDefinitions lacks the key {min(undefined)!r}")
+
+
+def _defect_in(request: dict[str, Any], spec: TableSpec) -> str:
+    """Return a mistake in the request that CreateTable would refuse, but that `spec.request` no longer has; or ""."""
     for member, by_name in (("AttributeDefinitions", spec.attribute_types), ("Tags", spec.tags)):
         if len(by_name) < len(request.get(member, ())):
-            raise ValueError(f"{member} has two entries with the same name")
-    if request.get("StreamSpecification", {}).get("StreamEnabled") and not spec.stream_view:
-        raise ValueError("StreamSpecification lacks a StreamViewType")
+            return f"{member} has two entries with the same name"
+    has_stream = request.get("StreamSpecification", {}).get("StreamEnabled")
+    return "StreamSpecification lacks a StreamViewType" if has_stream and not spec.stream_view else ""

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import copy
+from unittest.mock import Mock
 
 import pytest
 
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeySchema
+from trizone.loading.schema import create_table
 from trizone.router.shapes.model import shapes
 
 HASH, RANGE = {"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": "day", "KeyType": "RANGE"}
@@ -97,9 +99,6 @@ def test_keys_are_read_by_their_role():
         ({"KeySchema": [HASH, RANGE | {"KeyType": "HASH"}]}, "exactly one key of the type HASH"),
         ({"AttributeDefinitions": TYPES[:1]}, "lacks the key 'day'"),
         ({"AttributeDefinitions": TYPES[:1], "KeySchema": [HASH], "VectorIndexes": [VECTOR]}, "lacks the key 'day'"),
-        ({"AttributeDefinitions": [*TYPES, TYPES[0] | {"AttributeType": "N"}]}, "AttributeDefinitions has two"),
-        ({"Tags": [{"Key": "a", "Value": "1"}, {"Key": "a", "Value": "2"}]}, "Tags has two"),
-        ({"StreamSpecification": {"StreamEnabled": True}}, "lacks a StreamViewType"),
         ({"BillingMode": "PROVISIONED", "ProvisionedThroughput": {"ReadCapacityUnits": "5"}}, "without quotes"),
         ({"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "X"}]}, "attributeType"),
     ],
@@ -107,3 +106,19 @@ def test_keys_are_read_by_their_role():
 def test_a_mistake_is_named(members, message):
     with pytest.raises((ValueError, ApiError), match=message):
         read(SMALLEST | members)
+
+
+@pytest.mark.parametrize(
+    ("members", "message"),
+    [
+        ({"AttributeDefinitions": [*TYPES, TYPES[0] | {"AttributeType": "N"}]}, "AttributeDefinitions has two"),
+        ({"Tags": [{"Key": "a", "Value": "1"}, {"Key": "a", "Value": "2"}]}, "Tags has two"),
+        ({"StreamSpecification": {"StreamEnabled": True}}, "lacks a StreamViewType"),
+    ],
+)
+def test_a_mistake_that_only_concerns_creating_the_table_is_refused_only_then(members, message):
+    spec, client = read(SMALLEST | members), Mock()
+    assert spec.keys == KeySchema(("id",), ("day",))
+    with pytest.raises(ApiError, match=message):
+        create_table(client, "orders", spec)
+    assert not client.mock_calls
