@@ -12,7 +12,6 @@ a copy of the cluster, the history *forks* to a new folder and *inherits* object
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -34,6 +33,7 @@ from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
 from trizone.cluster.archive.records import ArchivedPeriod, Backup
 from trizone.cluster.objects.store import ObjectStoreError, StoreFullError
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.dynamo.errors import ApiError
 
 IDLE_READS_PER_SECOND: Final = 200
@@ -169,9 +169,7 @@ class TableArchiver:
             return
         self.problem, self._has_logged_failure = "", False
         if not (self._snapshot or self._upkeep.is_busy or self._backups.is_busy or self._is_finished):
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(max(0.001, self._next_copy_at - self._context.clock.boottime())):
-                    await self._woken.wait()
+            await wait_at_most(self._woken, max(0.001, self._next_copy_at - self._context.clock.boottime()))
 
     def _record_failure(self, error: Exception) -> None:
         """Set `problem`.

@@ -12,10 +12,10 @@ leader once the replica is admitted, and then start no election.
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from math import inf
 
 from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.replication.node.deadlines import Deadlines
 from trizone.replication.node.pacing import ELECTIONS_AT_ONCE, ElectionWindow, Lateness
 from trizone.replication.timing import Timing
@@ -75,9 +75,7 @@ class Campaigns:
             self._wakes_at = self._run_due(self._clock.boottime())
             self._wake.clear()
             wait = max(self._wakes_at - self._clock.boottime(), 0.001)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(None if wait == inf else wait):
-                    await self._wake.wait()
+            await wait_at_most(self._wake, None if wait == inf else wait)
 
     def _update(self, hosted: HostedReplica) -> None:
         """Bring the replica's timer and its place in the window in line with its state.

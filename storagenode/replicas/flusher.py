@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
@@ -19,6 +18,7 @@ from trizone.cluster.flush_counts import Witness
 from trizone.cluster.monitoring.histogram import Histogram
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.storagenode.log.batch import Batch
 from trizone.storagenode.log.errors import LogFull
 from trizone.storagenode.log.node_log import NodeLog
@@ -129,9 +129,7 @@ class Flusher:
         if not self._is_reserve_short:
             await self._has_work.wait()
             return
-        with suppress(TimeoutError):
-            async with asyncio.timeout(DISK_FULL_RETRY_INTERVAL_S):
-                await self._has_work.wait()
+        await wait_at_most(self._has_work, DISK_FULL_RETRY_INTERVAL_S)
 
     async def stop(self) -> None:
         """End `run` after the current flush. Cancelling it could leave a hole in the log or race with a later write."""

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from contextlib import suppress
+
+from trizone.cluster.runtime.waiting import wait_at_most
 
 
 class CacheClock:
@@ -27,6 +28,4 @@ class CacheClock:
     async def until(self, due: float) -> None:
         """Wait for a time of this clock."""
         while (left_s := due - self.time()) > 0:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(left_s):
-                    await self._advanced.wait()
+            await wait_at_most(self._advanced, left_s)

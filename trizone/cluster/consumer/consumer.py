@@ -23,6 +23,7 @@ from trizone.cluster.consumer.shard_worker import ShardWorker
 from trizone.cluster.consumer.term import SharedLimits, Term
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.cursor import FINISHED, OLDEST
 from trizone.dynamo.triggers.mappings import EventSourceMapping
@@ -168,11 +169,10 @@ class _ShardScheduler:
                     has_gap = bool(parent) and parent not in parents and parent not in finished
                     self._tasks.restarting("trigger_shard", partial(self._work, shard, bool(parent), has_gap))
             await asyncio.sleep(LIST_PAUSE_S)
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(
-                    LIST_CHILDREN_INTERVAL_S if cursor.lacks_children and not listing.is_disabled else LIST_INTERVAL_S
-                ):
-                    await self._shard_finished.wait()
+            await wait_at_most(
+                self._shard_finished,
+                LIST_CHILDREN_INTERVAL_S if cursor.lacks_children and not listing.is_disabled else LIST_INTERVAL_S,
+            )
 
     async def _work(self, shard: str, must_be_whole: bool, has_gap: bool) -> None:
         await ShardWorker(self._term, shard, must_be_whole=must_be_whole, has_gap=has_gap).run()

@@ -24,6 +24,7 @@ from msgspec.structs import replace
 
 from trizone.cluster.consumer.ports import Host
 from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.progress import MappingProgress
 
@@ -70,9 +71,7 @@ class Lease:
         Return once the lease is lost.
         """
         while True:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self._seconds_to_next_tick(RENEW_INTERVAL_S)):
-                    await self._save_requested.wait()
+            await wait_at_most(self._save_requested, self._seconds_to_next_tick(RENEW_INTERVAL_S))
             self._save_requested.clear()
             this_save, self._next_save = self._next_save, asyncio.Event()
             while not this_save.is_set():
