@@ -266,7 +266,8 @@ class Archiver:
         now, examined = self._context.clock.wall(), {job for each in self._needs.values() for job in each.suspects}
         for key, job in JOBS.all(self._context.control.topology.records).items():
             is_damage = job.state == "FAILED" and job.failure_code == ArchiveDamagedError.code
-            if is_damage and key not in examined and now - job.ended < REPORTED_S:
+            is_reported = key in examined and job.damaged_object  # by the task that checks that object
+            if is_damage and not is_reported and now - job.ended < REPORTED_S:
                 source = job.details(ReadingJob).archived
                 yield f"The {job.kind} of {job.subject} from clusters/{source and source.root} failed: {job.note}"
 
