@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from trizone.router.access import authorization, credentials
+from trizone.router.access import authorization, credentials, principal
 from trizone.router.access import permissions as asks
 from trizone.router.admin.policy_lint import CONDITION_KEYS, policy_warnings
 from trizone.router.apis.lambda_ import permissions as lambda_
@@ -61,5 +61,7 @@ def test_a_statement_that_may_match_gets_no_warning(members):
 
 
 def test_the_known_condition_keys_are_those_that_requests_get():
-    source = "".join(Path(module.__file__).read_text() for module in (asks, authorization, credentials, lambda_))
+    source = "".join(
+        Path(module.__file__).read_text() for module in (asks, authorization, credentials, lambda_, principal)
+    )
     assert set(re.findall(r'"((?:aws|dynamodb|lambda):[a-z]+)"', source)) == set(CONDITION_KEYS)
