@@ -68,7 +68,8 @@ def test_starting_a_cluster(command, tmp_path):
     (tmp_path / "seed" / "orders.csv").write_text("id\na\n")
     (tmp_path / "seed" / "orders.csv.options").write_text("--key id")
     (tmp_path / "template.yaml").write_text(template(Orders=table()))
-    stop = "trizone stop --port 8000" if "--ephemeral" in command else "trizone stop"  # it has no ./data
+    has_data_folder = "--ephemeral" not in command and "--single-process" not in command
+    stop = "trizone stop" if has_data_folder else "trizone stop --port 8000"
     assert "Trizone is ready" in run(tmp_path, command, stop)
 
 

@@ -150,8 +150,9 @@ def test_a_key_or_an_index_chooses_among_spread_leaders(tmp_path):
         )
         with faults.kill(table="spread", key={"id": "a"}) as killed:
             assert killed.node == holder.leader
-        eventually(lambda: len(leaders(tmp_path, "spread").keys() - {None}) == 3, 60)
-        eventually(lambda: len(leaders(tmp_path, "spread/global").keys() - {None}) == 3, 60)  # or they still move
+        # Leaders move until each node has two. They are balanced over all partitions, not within a table.
+        level = {f"us-east-1{zone}-1": 2 for zone in "abc"}
+        eventually(lambda: leaders(tmp_path, "spread") + leaders(tmp_path, "spread/global") == level, 60)
         before = leaders(tmp_path, "spread/global")
         with faults.kill(table="spread", index="global") as killed:
             assert before[killed.node] == max(before.values())
