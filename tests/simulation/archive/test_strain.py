@@ -177,7 +177,7 @@ def test_a_damaged_system_backup_gets_the_last_intact_time(monkeypatch, lost):
             runs = [(await folder.runs(each))[0] for each in manifest.snapshots[lost == "last snapshot" :]]
         objects |= {folder.data + each.name: b"x" for each in runs}
         with monkeypatch.context() as patched:
-            patched.setattr(BackupKeeper, "due", lambda *_: {})
+            patched.setattr(BackupKeeper, "without_failed", lambda *_: {})
             await copy.call("DeleteTable", TableName=TABLE)
             await asyncio.sleep(2)
             for catalog in (None, copy_of(copy.topology, 0)):
