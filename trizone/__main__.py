@@ -169,9 +169,12 @@ def _own_arguments(words: Sequence[str]) -> Sequence[str]:
 
 
 def _chosen(words: Sequence[str]) -> str | None:
-    """Return the argument for `parser`. A command after a misplaced option needs all, so that the error is right."""
-    first = words[0] if words else ""
-    return None if first.startswith("-") and COMMANDS.keys() & words else first
+    """Return the argument for `parser`.
+
+    A command after a misplaced option needs all commands, so that the error is right. So does an empty command line,
+    from which the checks of released interfaces take the whole parser.
+    """
+    return None if not words or (words[0].startswith("-") and COMMANDS.keys() & words) else words[0]
 
 
 def main(argv: Sequence[str] | None = None) -> int:
