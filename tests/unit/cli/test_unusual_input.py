@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 import tomllib
 from types import SimpleNamespace
 
@@ -17,6 +18,7 @@ from trizone.launcher.composition import overridden
 from trizone.launcher.logs import show_logs
 from trizone.launcher.options import UpOptions, check_options
 from trizone.launcher.regions import region_ports
+from trizone.local.arguments import Parser
 from trizone.local.data_directory import DataDirectory
 
 KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESSION_TOKEN": "t", "AWS_REGION": "r"}
@@ -88,3 +90,13 @@ def test_the_endless_roll_call_reaches_a_nodes_settings_file():
         StorageNodeSettings(cluster_id="c", name="a", zone="a", data="a"), {"roll_call_seconds": "inf"}
     )
     assert tomllib.loads(format_settings(settings).decode())["roll_call_seconds"] == float("inf")
+
+
+def test_an_empty_command_line_gets_the_whole_parser_which_the_releases_checks_read(monkeypatch):
+    parsed, parse = [], Parser.parse_args
+    monkeypatch.setattr(
+        Parser, "parse_args", lambda top, _: parsed.append(parse(top, ["router", "--config", "a.toml"])) or sys.exit()
+    )
+    with pytest.raises(SystemExit):
+        main([])
+    assert [each.config for each in parsed] == [["a.toml"]]
