@@ -14,7 +14,7 @@ from contextlib import nullcontext
 
 import uvloop
 
-from bench import growth, lag, rebuild
+from bench import growth, lag
 from bench.expressions import EXPRESSIONS
 from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, for_seconds, run
@@ -70,14 +70,6 @@ async def bench(
         call(endpoint, "DeleteTable", {"TableName": table})
 
 
-def measure_rebuild(megabytes: int, seconds: float) -> None:
-    """Start a cluster and measure it while a follower is rebuilt."""
-    with started_cluster(["--leaders", "gathered", *rebuild.SMALL_LOG]) as (endpoint, _, data):
-        requests = Requests(endpoint.rstrip("/"), f"bench-{uuid.uuid4()}")
-        prepare(requests.endpoint, requests.table)
-        uvloop.run(rebuild.rebuild(requests, data, megabytes, seconds))
-
-
 @exiting_on_sigterm()
 def main() -> None:
     """Read the options and measure."""
@@ -91,9 +83,8 @@ def main() -> None:
     parser.add_argument("--nodes-per-zone", default="1", help="of a cluster of its own (1)")
     parser.add_argument("--partitions", default="3", help="of a table in a cluster of its own (3)")
     parser.add_argument(
-        "--workloads", choices=(*KINDS, "rebuild", "lag", "growth"), default="single", help="what is measured (single)"
+        "--workloads", choices=(*KINDS, "lag", "growth"), default="single", help="what is measured (single)"
     )
-    parser.add_argument("--megabytes", type=int, default=200, help="of data in a follower that is rebuilt (200)")
     parser.add_argument("--rate", type=float, default=500.0, help="writes per second while lag is measured (500)")
     parser.add_argument("--items", type=int, default=2_000_000, help="of 1 KB, that a table grows to (2000000)")
     parser.add_argument("--pending", type=int, default=100_000, help="changes a region that was away lacks (100000)")
@@ -104,9 +95,6 @@ def main() -> None:
     own = ["--routers", options.routers, "--nodes-per-zone", options.nodes_per_zone]
     own += ["--set", f"partitions_per_table={options.partitions}"]
     own += ["--leaders", options.leaders] if options.leaders else []
-    if options.workloads == "rebuild":
-        measure_rebuild(options.megabytes, options.seconds)
-        return
     if options.workloads == "growth":
         growth.growth(options.items, options.seconds)
         return

@@ -1,4 +1,4 @@
-"""The rates of a backup and a restore, and what recovery and backups cost a PutItem of 1 KB.
+"""What recovery and backups cost a PutItem of 1 KB.
 
 python -m bench.backups [--megabytes N] [--item-kilobytes N] [--seconds N]
 """
@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from bench.harness import load
 from bench.harness.requests import WORKLOADS, Requests, create_table, key_of
-from bench.harness.server import cpu_seconds, megabytes, started_cluster
+from bench.harness.server import cpu_seconds, started_cluster
 from trizone.client import connect
 from trizone.client.router_client import RouterClient
 
@@ -39,7 +39,7 @@ def main() -> None:
         requests = Requests(endpoint, TABLE)
         batches = _batches(requests, options.megabytes * 1000 // options.item_kilobytes, options.item_kilobytes)
         assert not asyncio.run(load.run(endpoint, lambda: next(batches, None), 4)).errors
-        _restore(client, _backup_under_load(client, requests, options.seconds * ROUNDS), pids)
+        _backup_under_load(client, requests, options.seconds * ROUNDS)
 
 
 def _puts(requests: Requests) -> Iterator[bytes]:
@@ -73,13 +73,12 @@ def _batches(requests: Requests, count: int, kilobytes: int) -> Iterator[bytes]:
         )
 
 
-def _backup_under_load(client: RouterClient, requests: Requests, seconds: float) -> str:
-    def back_up() -> str:
+def _backup_under_load(client: RouterClient, requests: Requests, seconds: float) -> None:
+    def back_up() -> None:
         began = time.monotonic()
         details = client.call("CreateBackup", TableName=TABLE, BackupName="bench")["BackupDetails"]
         _until(lambda: client.call("ListBackups")["BackupSummaries"][0]["BackupStatus"] == "AVAILABLE")
         print(f"backup: {details['BackupSizeBytes'] / 1e6:.0f} MB in {time.monotonic() - began:.1f} s")
-        return str(details["BackupArn"])
 
     puts = _puts(requests)
     before = asyncio.run(load.run(requests.endpoint, load.for_seconds(puts, seconds), CONNECTIONS))
@@ -88,18 +87,7 @@ def _backup_under_load(client: RouterClient, requests: Requests, seconds: float)
         meanwhile = itertools.takewhile(lambda _: not backup.done(), puts)
         during = asyncio.run(load.run(requests.endpoint, lambda: next(meanwhile, None), CONNECTIONS))
     print(f"puts before it: {_shown(before)}\nputs during it: {_shown(during)}", flush=True)
-    return backup.result()
-
-
-def _restore(client: RouterClient, backup: str, pids: list[int]) -> None:
-    client.call("DeleteTable", TableName=TABLE)
-    began = time.monotonic()
-    client.call("RestoreTableFromBackup", BackupArn=backup, TargetTableName="copy")
-    _until(lambda: client.call("DescribeTable", TableName="copy")["Table"]["TableStatus"] == "ACTIVE")
-    seconds, table = time.monotonic() - began, client.call("DescribeTable", TableName="copy")["Table"]
-    size, items = table["TableSizeBytes"] / 1e6, table["ItemCount"]
-    rates = f"{size / seconds:.1f} MB/s, {items / seconds:.0f} items/s"
-    print(f"restore: {size:.0f} MB in {seconds:.1f} s, {rates}, memory with mapped stores {megabytes(pids):.0f} MB")
+    backup.result()
 
 
 def _shown(result: load.Measured) -> str:

@@ -1,4 +1,4 @@
-"""Measures a large table: reads and writes against a small table, a scan concurrent with reads, and a restart."""
+"""Measures a large table: reads and writes against a small table, and a scan concurrent with reads."""
 
 from __future__ import annotations
 
@@ -6,21 +6,19 @@ import asyncio
 import json
 import random
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 from itertools import cycle
 from multiprocessing import get_context
-from pathlib import Path
 from typing import Any
 
 import uvloop
 
-from bench.harness.calls import call, call_raw, prepare
+from bench.harness.calls import call_raw, prepare
 from bench.harness.load import Measured, for_seconds, run
 from bench.harness.requests import Requests, item_of, key_of
-from bench.harness.server import cpu_seconds, megabytes, running_cluster
+from bench.harness.server import cpu_seconds, started_cluster
 
 SMALL = 10_000
 BATCH = 25
@@ -156,22 +154,10 @@ async def _scan_beside_reads(requests: Requests, items: int, seconds: float) -> 
 
 
 def growth(items: int, seconds: float) -> None:
-    """Compare a large table with a small one, scan it, restart the cluster, and print the results."""
-    with tempfile.TemporaryDirectory(prefix="trizone-growth-") as folder:
-        data = Path(folder, "data")
-        began = time.perf_counter()
-        with running_cluster(data) as (address, pids):
-            started = time.perf_counter() - began
-            print(f"An empty cluster is ready after {started:.1f} s and takes {megabytes(pids):.0f} MB.", flush=True)
-            requests, small = Requests(address.rstrip("/"), TABLE), Requests(address.rstrip("/"), SMALL_TABLE)
-            for table in (TABLE, SMALL_TABLE):
-                prepare(requests.endpoint, table)
-            uvloop.run(_grow(small, requests, items, seconds, pids))
-            uvloop.run(_scan_beside_reads(requests, items, seconds))
-            began = time.perf_counter()
-        stopped, began = time.perf_counter() - began, time.perf_counter()
-        with running_cluster(data) as (address, _):
-            started = time.perf_counter() - began
-            if "Item" not in call(address, "GetItem", {"TableName": TABLE, "Key": key_of(items - 1)}):
-                sys.exit("The last item is not there after the new start.")
-            print(f"Stopped in {stopped:.1f} s; ready again after {started:.1f} s.")
+    """Compare a large table with a small one, scan it, and print the results."""
+    with started_cluster([]) as (address, pids, _):
+        requests, small = Requests(address.rstrip("/"), TABLE), Requests(address.rstrip("/"), SMALL_TABLE)
+        for table in (TABLE, SMALL_TABLE):
+            prepare(requests.endpoint, table)
+        uvloop.run(_grow(small, requests, items, seconds, pids))
+        uvloop.run(_scan_beside_reads(requests, items, seconds))

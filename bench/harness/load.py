@@ -64,7 +64,7 @@ class _Connection(asyncio.Protocol):
         head_end = self._buffer.find(b"\r\n\r\n")
         if head_end < 0:
             return
-        if len(self._buffer) < head_end + 4 + _content_length(self._buffer[:head_end]):
+        if len(self._buffer) < head_end + 4 + content_length(self._buffer[:head_end]):
             return
         if self._buffer[9:12] == b"200":
             self._measured.latencies.append(time.perf_counter() - self._sent)
@@ -80,7 +80,8 @@ class _Connection(asyncio.Protocol):
             self._done.set_result(None)
 
 
-def _content_length(head: bytes) -> int:
+def content_length(head: bytes) -> int:
+    """Return the length of the body that follows an answer's head."""
     start = head.lower().index(_LENGTH) + len(_LENGTH)
     return int(head[start:].split(b"\r\n", 1)[0])
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import json
 import random
 import secrets
 from collections.abc import Callable, Iterator
@@ -11,6 +10,8 @@ from dataclasses import dataclass
 from itertools import cycle
 from typing import Any, TypeAlias
 from urllib.parse import urlsplit
+
+import orjson
 
 ITEMS = 5_000
 ITEM_BYTES = 1_024
@@ -27,7 +28,7 @@ DATE = "20260101T000000Z"
 
 def http_request(endpoint: str, operation: str, body: dict[str, Any]) -> bytes:
     """One request of DynamoDB's protocol."""
-    content = json.dumps(body, separators=(",", ":")).encode()
+    content = orjson.dumps(body)
     head = (
         f"POST / HTTP/1.1\r\nHost: {urlsplit(endpoint).netloc}\r\nX-Amz-Target: DynamoDB_20120810.{operation}\r\n"
         f"Content-Type: application/x-amz-json-1.0\r\nAuthorization: {AUTHORIZATION}\r\nX-Amz-Date: {DATE}\r\n"

@@ -141,7 +141,7 @@ def test_an_ephemeral_cluster_takes_puts_with_two_indexes(monkeypatch: pytest.Mo
     assert all(found["ours"][0] > 0 for found in results.rounds.values())
 
 
-@pytest.mark.parametrize("program", ["__main__", "overload", "pairs", "peers"])
+@pytest.mark.parametrize("program", ["__main__", "gigabytes.__main__", "overload", "pairs", "peers"])
 def test_a_program_gives_sigterm_back(program: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "argv", ["bench", "--help"])
     before = signal.getsignal(signal.SIGTERM)

@@ -1,0 +1,114 @@
+"""What a cluster's processes use: CPU, writes and memory from /proc (proc(5)), and disk space."""
+
+from __future__ import annotations
+
+import json
+import os
+import threading
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+from bench.harness.server import cpu_seconds
+
+SAMPLE_INTERVAL_S = 0.25
+
+
+def run_file(data: Path) -> dict[str, Any]:
+    """Return what the launcher of this data directory says about itself, with only the processes that run."""
+    try:
+        run: dict[str, Any] = json.loads((data / "run.json").read_text())
+    except FileNotFoundError:
+        return {"processes": []}
+    return run | {"processes": [each for each in run["processes"] if each["pid"]]}
+
+
+def files_in(folder: Path) -> Iterator[Path]:
+    """Yield all files below a folder that may be changing."""
+    return (Path(parent, name) for parent, _, names in os.walk(folder) for name in names)
+
+
+def disk_bytes(node: Path) -> Counter[str]:
+    """Return the allocated bytes of each file and folder in a node's directory. Hard links count once."""
+    sizes, seen = Counter[str](), set()
+    for path in files_in(node):
+        with suppress(FileNotFoundError):
+            if (status := path.stat()).st_ino not in seen:
+                seen.add(status.st_ino)
+                sizes[path.relative_to(node).parts[0]] += status.st_blocks * 512
+    return sizes
+
+
+def device_bytes(folder: Path) -> int:
+    """Sync, and return the bytes that all programs have written to the folder's device; 0 if it does not say."""
+    os.sync()
+    device = folder.stat().st_dev
+    try:
+        return 512 * int(Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6])
+    except OSError:
+        return 0
+
+
+class Meter:
+    """Follows a cluster's processes through their restarts."""
+
+    def __init__(self, data: Path) -> None:
+        self._data = data
+        self._lock = threading.Lock()
+        self._counters: dict[tuple[str, int], dict[str, float]] = {}
+        self._peaks: dict[tuple[str, str], float] = {}
+
+    @contextmanager
+    def sampling(self) -> Iterator[None]:
+        """Sample in the background, to see peaks and the last counters of processes that end."""
+        stop = threading.Event()
+
+        def repeat() -> None:
+            while not stop.wait(SAMPLE_INTERVAL_S):
+                self._sample()
+
+        thread = threading.Thread(target=repeat)
+        thread.start()
+        try:
+            yield
+        finally:
+            stop.set()
+            thread.join()
+
+    def totals(self) -> Counter[Any]:
+        """Return the sums so far by (role, counter).
+
+        The counters are `cpu` in seconds, and the bytes `passed` to system calls and `written` in the page cache.
+        The kernel counts a whole folio, of up to 2 MiB, for each that a write makes dirty.
+        """
+        self._sample()
+        totals: Any = Counter()
+        with self._lock:
+            for (role, _), counters in self._counters.items():
+                totals.update({(role, name): value for name, value in counters.items()})
+        return Counter(totals)
+
+    def take_peaks(self) -> dict[tuple[str, str], float]:
+        """Return the most bytes that one process had since the last call, by (role, `heap` or `mapped`)."""
+        self._sample()
+        with self._lock:
+            peaks, self._peaks = self._peaks, {}
+        return peaks
+
+    def _sample(self) -> None:
+        with self._lock:
+            for process in run_file(self._data)["processes"]:
+                with suppress(OSError, KeyError):  # it has just ended
+                    role, pid = process["role"], process["pid"]
+                    io, status = _numbers(pid, "io"), _numbers(pid, "status")
+                    written = io["write_bytes"] - io["cancelled_write_bytes"]
+                    self._counters[role, pid] = {"cpu": cpu_seconds([pid]), "written": written, "passed": io["wchar"]}
+                    for name, field in (("heap", "RssAnon"), ("mapped", "RssFile")):
+                        self._peaks[role, name] = max(self._peaks.get((role, name), 0), 1024 * status[field])
+
+
+def _numbers(pid: int, name: str) -> dict[str, int]:
+    rows = (line.split() for line in Path(f"/proc/{pid}/{name}").read_text().splitlines())
+    return {row[0].rstrip(":"): int(row[1]) for row in rows if len(row) > 1 and row[1].isdigit()}
