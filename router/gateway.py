@@ -64,7 +64,7 @@ class FaultInjector(Protocol):
 
     active: bool
 
-    def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Planner:
+    def wrap(self, operation: Operation, drop_reply: Callable[[], None], is_retry: bool) -> Planner:
         """Return a planner that applies the active faults to one request. `drop_reply` suppresses its response."""
         ...
 
@@ -137,7 +137,7 @@ class Gateway:
             if self.usage.watched and operation.spec.members is not None:
                 handler.context.executor = CallTap(self.executor)  # observes the calls, for the usage feed
             if (faults := self._faults) is not None and faults.active:
-                handler.plan = faults.wrap(operation, handler.drop_reply)
+                handler.plan = faults.wrap(operation, handler.drop_reply, may_be_retry(received.headers))
             else:
                 handler.plan = operation.spec.plan
             self._run(handler.make_plan(), handler)

@@ -31,6 +31,7 @@ class RequestScope(TypedDict, total=False):
         table: Affect only requests for this table.
         operation: Affect only this operation, such as "PutItem".
         key: Affect only this partition key or whole key, as plain values or attribute values. It needs `table`.
+        attempts: With "first", spare the SDK's retries, so that each call is affected once.
         next: End after this many requests.
         seconds: End after this time.
     """
@@ -38,6 +39,7 @@ class RequestScope(TypedDict, total=False):
     table: str
     operation: str
     key: Mapping[str, Any]
+    attempts: Literal["all", "first"]
     next: int
     seconds: float
 
@@ -179,6 +181,29 @@ class Faults:
             FaultError: An argument is wrong, or the cluster cannot set the fault.
         """
         return self.add("unprocessed", items=items, **scope)
+
+    def short_page(self, *, items: int | None = None, **scope: Unpack[RequestScope]) -> FaultHandle:
+        """End each page of two or more rows early, as DynamoDB does after 1 MB.
+
+        Args:
+            items: How many rows the page reads, before its filter. The default is half.
+            **scope: Which requests are affected, and for how long; see `RequestScope`.
+
+        Raises:
+            FaultError: An argument is wrong, or the cluster cannot set the fault.
+        """
+        return self.add("short-page", items=items, **scope)
+
+    def empty_page(self, **scope: Unpack[RequestScope]) -> FaultHandle:
+        """Answer with no items and a LastEvaluatedKey, as if a filter had removed a whole page.
+
+        Args:
+            **scope: Which requests are affected, and for how long; see `RequestScope`.
+
+        Raises:
+            FaultError: An argument is wrong, or the cluster cannot set the fault.
+        """
+        return self.add("empty-page", **scope)
 
     def conflict(self, **scope: Unpack[RequestScope]) -> FaultHandle:
         """Fail writes and cancel transactions with TransactionConflict.

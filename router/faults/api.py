@@ -87,9 +87,13 @@ class RouterFaults:
         self._catalog.disabled_keys = {each.table: known.get(each.table, now) for each in state.of_kind("key-disabled")}
         self.events.keep_only(self._catalog.find)
 
-    def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Planner:
+    def wrap(self, operation: Operation, drop_reply: Callable[[], None], is_retry: bool) -> Planner:
         """Return a planner that applies the active faults to one request. `drop_reply` suppresses its response."""
-        return FaultyRequest(self._agent, self._state, self.events, operation, drop_reply).plan
+        state = self._state
+        if is_retry:
+            faults = {id_: fault for id_, fault in state.faults.items() if fault.attempts != "first"}
+            state = msgspec.structs.replace(state, faults=faults)
+        return FaultyRequest(self._agent, state, self.events, operation, drop_reply).plan
 
     async def add(self, fault: Fault) -> Sequence[FaultStatus]:
         """Check a fault, do what its kind needs beforehand, and set it in the whole region. Return its status."""

@@ -32,7 +32,7 @@ from trizone.dynamo.errors import (
 from trizone.dynamo.throttling import CAUSES, Throttle, ThrottledError, control_plane_throttled, parse_reason
 from trizone.router.api import Operation
 from trizone.router.context import RequestContext
-from trizone.router.faults import batches
+from trizone.router.faults import batches, pages
 from trizone.router.faults.events import InjectedEvents
 from trizone.router.faults.matching import affected, is_on_items, may_affect, members_of
 from trizone.router.items.members import RequestMember
@@ -91,7 +91,7 @@ class FaultyRequest:
             context = context.without_invocation_id()
         delay = (slow.delay or 0.0) if slow else 0.0
         try:
-            response = await (self._fail(failure, body, context, members) if failure else self._execute(body, context))
+            response = await (self._fail(failure, body, context, members) if failure else self._answer(body, context))
         except ApiError as error:
             await asyncio.sleep(0.0 if isinstance(error, StalePlanError) else delay)  # a new plan brings its own delay
             raise
@@ -114,6 +114,18 @@ class FaultyRequest:
     async def _execute(self, body: dict[str, Any], context: RequestContext) -> bytes:
         """Plan and run the request as if there were no faults."""
         return await carry_out(self._operation.spec.plan(body, context), context.executor)
+
+    async def _answer(self, body: dict[str, Any], context: RequestContext) -> bytes:
+        """Run the request, and end its page early if a fault asks for that and the page allows it."""
+        response, execute = await self._execute(body, context), partial(self._execute, context=context)
+        for fault in self._faults.values():
+            if fault.kind == "short-page":
+                page = await pages.short_page(body, response, fault.items, execute)
+            else:
+                page = await pages.empty_page(body, context, execute) if fault.kind == "empty-page" else None
+            if page is not None and await self._take_hit(fault.kind):
+                return page
+        return response
 
     async def _fail(
         self, fault: Fault, body: dict[str, Any], context: RequestContext, members: list[RequestMember]

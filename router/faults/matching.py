@@ -15,6 +15,8 @@ from trizone.router.items.members import RequestMember
 
 FITS: Final[Mapping[str, Callable[[Operation], bool]]] = {
     "unprocessed": lambda each: each.spec.group == "batch",
+    "short-page": lambda each: each.name in ("Query", "Scan", "ExecuteStatement"),
+    "empty-page": lambda each: each.name in ("Query", "Scan"),
     "conflict": lambda each: is_on_items(each) and (each.may_write or each.spec.group == "transaction"),
     "write-conflict": lambda each: is_on_items(each) and each.may_write and each.spec.group != "transaction",
     "expired-iterator": lambda each: each.name == "GetRecords",
@@ -61,6 +63,8 @@ def _matches(fault: Fault, operation: Operation, member: RequestMember) -> bool:
             return member.writes or operation.spec.group == "transaction"
         case "write-conflict":
             return member.writes
+        case "short-page":
+            return not member.writes
         case "lost-reply":
             return member.writes or fault.operation is not None
         case "throttle":

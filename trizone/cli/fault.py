@@ -32,6 +32,7 @@ _OPTIONS: dict[str, dict[str, Any]] = {
     **{name: {"metavar": "N", "type": int} for name in ("items", "next")},
     **{name: {"metavar": "SECONDS", "type": float} for name in ("delay", "lag")},
     "key": {"metavar": "NAME=VALUE", "type": _key_attribute, "action": "append", "help": "only this key; repeatable"},
+    "attempts": {"choices": ("all", "first")},
     "direction": {"choices": ("both", "in", "out")},
 }
 

@@ -107,6 +107,9 @@ class Feature(IntEnum):
     ADOPTED_TABLES = 27
     """Stacks adopt existing tables. An older router would delete one whose adoption has failed."""
 
+    PAGE_FAULTS = 28
+    """The faults short-page and empty-page, and the option `attempts`, which an older process cannot decode."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

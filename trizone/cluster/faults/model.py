@@ -40,6 +40,7 @@ class Fault(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
     direction: Literal["both", "in", "out"] | None = None
     next: _Count | None = None
     seconds: Annotated[float, Meta(gt=0, le=10**8)] | None = None
+    attempts: Literal["all", "first"] | None = None
 
     @property
     def options(self) -> dict[str, Any]:
@@ -83,23 +84,26 @@ OPTION_HELP: Final[Mapping[str, str]] = {
     "operation": "only this operation, such as PutItem (default: all on items)",
     "key": "only this key",
     "reason": "such as AccountLimit or TableWriteKeyRangeThroughputExceeded",
-    "items": "how many members of each batch (default: half)",
+    "items": "how many members of each batch, or rows of each page (default: half)",
     "delay": "how many seconds a reply or batch is held, or a round trip takes",
     "lag": "how many seconds each write stays hidden",
     "node": "the storage node, such as us-east-1a-1",
     "zone": "the zone, such as us-east-1a",
     "direction": "which messages stop (default: both)",
+    "attempts": "first: spare the SDK's retries (default: all)",
     "next": "end after this many requests or batches",
     "seconds": "end after this time",
 }
 
 _TIMED = ("seconds",)
-_REQUESTS = ("table", "operation", "key", "next", *_TIMED)
+_REQUESTS = ("table", "operation", "key", "attempts", "next", *_TIMED)
 _STOPS = {"optional": ("node", "table", "index", "key", *_TIMED), "either": ("node", "table")}
 
 KINDS: Final[Mapping[str, FaultKind]] = {
     "throttle": FaultKind("throttle requests", (*_REQUESTS, "reason", "index")),
     "unprocessed": FaultKind("leave part of a batch unprocessed", (*_REQUESTS, "items")),
+    "short-page": FaultKind("end pages early, with a key to continue from", (*_REQUESTS, "items")),
+    "empty-page": FaultKind("put a page without items, but with a key to continue from, before each page", _REQUESTS),
     "conflict": FaultKind("answer as if a transaction had locked the item", _REQUESTS),
     "write-conflict": FaultKind("answer as if another region were writing the item", _REQUESTS),
     "internal-error": FaultKind("answer with InternalServerError", _REQUESTS),
@@ -125,6 +129,8 @@ REQUEST_KINDS: Final = frozenset(name for name, kind in KINDS.items() if "next" 
 """Those that count their hits."""
 TRIGGER_KINDS: Final = frozenset({"duplicate-batch", "slow-trigger"})
 """Their hits are batches."""
+PAGE_KINDS: Final = frozenset({"short-page", "empty-page"})
+"""Their hits are the pages that they have changed."""
 STOP_KINDS: Final = frozenset({"kill", "freeze"})
 """Given a table, the router adds its leader as the `node`."""
 REGION_KINDS: Final = frozenset({"lose-region", "cut-region"})
