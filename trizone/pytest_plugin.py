@@ -40,6 +40,12 @@ _SUITE = "trizone-suite"
 _OPTIONS = {
     "trizone": "send all DynamoDB calls of botocore and aiobotocore to a temporary Trizone",
     "trizone_reset": "like --trizone, and delete the tables that a test has created when it ends",
+    "trizone_check": "like --trizone, and then rerun tests under DynamoDB's documented behaviours to find bugs",
+}
+_CHECK_OPTIONS: dict[str, dict[str, Any]] = {
+    "report": {"metavar": "FILE", "help": "write the findings of --trizone-check as JSON"},
+    "baseline": {"metavar": "FILE", "help": "accept the findings of this earlier report"},
+    "only": {"metavar": "KIND@FILE:LINE", "action": "append", "help": "check only this kind, file or line; repeatable"},
 }
 
 
@@ -55,7 +61,7 @@ class _PlainImports:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Declare --trizone and --trizone-reset, for the command line and the ini file. pytest calls this hook.
+    """Declare --trizone and its related options, for the command line and the ini file. pytest calls this hook.
 
     Args:
         parser: pytest's parser of options.
@@ -63,6 +69,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     for name, text in _OPTIONS.items():
         parser.getgroup("trizone").addoption(f"--{name.replace('_', '-')}", action="store_true", help=text)
         parser.addini(name, text, type="bool", default=False)
+    for name, details in _CHECK_OPTIONS.items():
+        parser.getgroup("trizone").addoption(f"--trizone-{name}", **details)
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
@@ -98,6 +106,9 @@ def pytest_configure(config: pytest.Config) -> None:
 def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
     """Register the plugin that sends DynamoDB calls to Trizone, once, if one of the options is set."""
     enabled = {name for name in _OPTIONS if getattr(arguments, name, False) or config.getini(name)}
+    given = {name: value for name in _CHECK_OPTIONS if (value := getattr(arguments, f"trizone_{name}", None))}
+    if given and "trizone_check" not in enabled:
+        raise pytest.UsageError(f"--trizone-{min(given)} needs --trizone-check.")
     if enabled and not config.pluginmanager.has_plugin(_SUITE):
         if sys.platform == "win32":
             raise pytest.UsageError(_NOT_ON_WINDOWS)
@@ -110,6 +121,10 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
         config.stash[pytest_hooks.PLUGIN] = plugin
         config.pluginmanager.register(plugin, _SUITE)
         config.pluginmanager.register(pytest_hooks)
+        if "trizone_check" in enabled:
+            from trizone.suites.pytest_check import register_check
+
+            register_check(config, run, **given)
 
 
 def _seed(request: pytest.FixtureRequest) -> Path | None:

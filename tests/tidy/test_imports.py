@@ -28,7 +28,7 @@ MAY_IMPORT = {
     "replicator": {*BASE, *LIBRARIES},
     "trizone": {
         *(*BASE, *SERVICES, *LIBRARIES, "formats", "cryptography", "boto3", "botocore", "pytest", "uvloop"),
-        *("templates", "fastapi", "nicegui", "starlette", "uvicorn"),
+        *("_pytest", "templates", "fastapi", "nicegui", "starlette", "uvicorn"),
     },
 }
 
@@ -40,8 +40,8 @@ LAYERS = {
     "triggers stacks apis admin faults",
     "storagenode": "log storage state vectors capacity space replicas snapshots splits upkeep feeds serving",
     "autoadmin": "catalog consensus plans admission archive calls splits",
-    "trizone": "local container client loading backup cache handlers launcher suites single_process scenario "
-    "design backfill console cli",
+    "trizone": "local container client loading backup cache handlers launcher check suites single_process "
+    "scenario design backfill console cli",
 }
 
 # Libraries that may be named in these files only.
@@ -76,7 +76,7 @@ ONLY_IN = {
     ),
     "yaml": ("trizone/templates/document.py",),
     "boto3": ("trizone/in_process.py", "trizone/suite.py"),
-    "pytest": ("trizone/pytest_plugin.py", "trizone/suites/pytest_hooks.py"),
+    "pytest": ("trizone/pytest_plugin.py", "trizone/suites/pytest_hooks.py", "trizone/suites/pytest_check.py"),
 }
 
 # Pure folders, each with the modules that are its shell. Elsewhere a module is pure if its docstring says "Pure".

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import argparse
 import os
+import shlex
+import sys
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import count
-from typing import Final
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
 
 import uvloop
 
@@ -22,6 +25,9 @@ from trizone.single_process.options import ServerOptions
 from trizone.single_process.program import run_program
 from trizone.single_process.server import serve_until_signal
 
+if TYPE_CHECKING:
+    from trizone.check.model import Trial
+
 NEEDS_PROCESSES: Final = {
     **dict.fromkeys(("data", "regions", "leaders", "credentials", "key_file", "encryption_key_file"), (None,)),
     **dict.fromkeys(("tls", "encrypt", "dax"), (False,)),
@@ -30,6 +36,7 @@ NEEDS_PROCESSES: Final = {
     "auth": (None, "off"),
 }
 """Options of `trizone up`, with the only values that a single process supports."""
+_CHECK_OPTIONS: Final = ("report", "baseline", "only")
 
 
 def up_single_process(arguments: argparse.Namespace, up: UpOptions, on_ready: Callable[[], None]) -> int:
@@ -49,7 +56,37 @@ def run_with_server(arguments: argparse.Namespace) -> int:
     up = UpOptions(DATA_DEFAULT, arguments.port, stack=tuple(template_words(arguments)), seed=arguments.seed)
     arguments.set = [("root_status", "400"), *arguments.set]
     region = arguments.region or os.environ.get("AWS_REGION") or region_in(os.environ)
+    if arguments.check:
+        return _check(arguments, command, up, _options(arguments, region))
+    if given := [name for name in _CHECK_OPTIONS if getattr(arguments, name)]:
+        raise CommandError(f"--{given[0]} needs --check.")
     return int(uvloop.run(run_program(command, up, _options(arguments, region))))
+
+
+def _check(arguments: argparse.Namespace, command: list[str], up: UpOptions, options: ServerOptions) -> int:
+    from trizone.check.report import selector
+    from trizone.check.session import CheckOptions, CheckSession
+    from trizone.single_process.checked_program import check_program
+
+    if options.router.faults != "on":
+        raise CommandError('--check needs the setting faults = "on".')
+    try:
+        session = CheckSession(CheckOptions(Path.cwd(), arguments.report, arguments.baseline, tuple(arguments.only)))
+    except ValueError as error:
+        raise CommandError(str(error)) from None
+    words = ["trizone", "run", *_without_check_options(sys.argv[2 : -len(arguments.program)])]
+
+    def repeat(trial: Trial) -> str:
+        return shlex.join((*words, f"--only={selector(trial)}", "--", *command))
+
+    return int(uvloop.run(check_program(command, up, options, session, repeat)))
+
+
+def _without_check_options(words: list[str]) -> list[str]:
+    """Return the options of the server, and --check."""
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    parser.add_argument(*(f"--{name}" for name in _CHECK_OPTIONS), "--trizone-report")
+    return parser.parse_known_args(words)[1]
 
 
 def _options(arguments: argparse.Namespace, region: str) -> ServerOptions:

@@ -58,6 +58,14 @@ def define_run(run: Parser) -> None:
     run.add_argument(
         "--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="a setting; may be repeated"
     )
+    run.add_argument(
+        "--check", action="store_true", help="run it again under DynamoDB's documented behaviours, to find bugs"
+    )
+    run.add_argument("--report", "--trizone-report", type=Path, metavar="FILE", help="write the findings as JSON")
+    run.add_argument("--baseline", type=Path, metavar="FILE", help="accept the findings of this earlier report")
+    run.add_argument(
+        "--only", action="append", default=[], metavar="KIND@SITE", help="check only this kind or site; may be repeated"
+    )
     run.add_argument("program", nargs=argparse.REMAINDER, metavar="-- COMMAND", help="the command and its arguments")
     run.set_defaults(run=_run_program)
 

@@ -27,7 +27,7 @@ from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
 from trizone.router.http.server import HttpServer
 from trizone.single_process.addressing import Owner, owner_of
 from trizone.single_process.options import ServerOptions
-from trizone.single_process.tenant import error_response
+from trizone.single_process.tenant import Tenant, error_response
 from trizone.single_process.tenants import Tenants
 
 CHANGES_MAX: Final = 1_000
@@ -41,12 +41,16 @@ _log = logging.getLogger(__name__)
 
 
 class Front:
-    """`requests` counts those for DynamoDB and Streams, and `on_answer` sees their answers."""
+    """`requests` counts those for DynamoDB and Streams, and `on_answer` sees their answers.
+
+    A check replaces `pass_on`, which gives a request to its cluster.
+    """
 
     def __init__(self, options: ServerOptions) -> None:
         self.tenants = Tenants(options)
         self.requests = 0
         self.on_answer: Callable[[Owner, HttpRequest, HttpResponse], None] = lambda *_: None
+        self.pass_on: Callable[[Tenant, HttpRequest, Respond], None] = Tenant.handle
         self._options = options
         self._tasks = Tasks()
         self._changes = 0
@@ -96,7 +100,7 @@ class Front:
                 self._changes += 1
                 self._tasks.essential(self._serve(owner.key, request, respond))
             else:
-                self.tenants.of(owner).handle(request, respond)
+                self.pass_on(self.tenants.of(owner), request, respond)
         except ApiError as error:
             request.leave_intake()
             respond(error_response(error))

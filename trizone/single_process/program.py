@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from trizone.cluster.system.processes import guarding_group
 from trizone.errors import CommandError
@@ -43,7 +43,9 @@ async def run_program(command: Sequence[str], up: UpOptions, options: ServerOpti
         if early_signals:
             return 128 + early_signals[0]
         has_terminal = _has_terminal()
-        program = _start(command, dummy_environment(os.environ, started.endpoint, options.region), has_terminal)
+        environment = dummy_environment(os.environ, started.endpoint, options.region)
+        # Only in our process group can it read the terminal. In its own, signals also reach its children.
+        program = start_program(command, environment, process_group=None if has_terminal else 0)
         for number in numbers:
             loop.add_signal_handler(number, partial(_pass_on, program, number, has_terminal))
         with nullcontext() if has_terminal else guarding_group(program.pid):
@@ -52,10 +54,10 @@ async def run_program(command: Sequence[str], up: UpOptions, options: ServerOpti
     return code if code >= 0 else 128 - code
 
 
-def _start(command: Sequence[str], environment: dict[str, str], has_terminal: bool) -> subprocess.Popen[bytes]:
-    """Only in our process group can it read the terminal. In its own, signals also reach its children."""
+def start_program(command: Sequence[str], environment: dict[str, str], **options: Any) -> subprocess.Popen[bytes]:
+    """Start the user's command with these options of `Popen`. Raises CommandError, with a shell's exit code."""
     try:
-        return subprocess.Popen(command, env=environment, process_group=None if has_terminal else 0)
+        return subprocess.Popen(command, env=environment, **options)
     except OSError as error:
         code = 127 if isinstance(error, FileNotFoundError) else 126
         raise CommandError(f"{command[0]} cannot be started: {error.strerror}.", code) from None

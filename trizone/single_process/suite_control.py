@@ -10,10 +10,12 @@ from collections import deque
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
+import msgspec
 import orjson
 
+from trizone.check.model import Trial
 from trizone.client.router_client import RouterClient
 from trizone.cluster.faults.model import REQUEST_KINDS
 from trizone.cluster.runtime.clock import AdvancingClock
@@ -27,6 +29,9 @@ from trizone.single_process.options import ServerOptions
 from trizone.single_process.server import prepare_process
 from trizone.single_process.tenant import Tenant
 from trizone.suites.child import MOCKED_HEADER, ResetScope, moto_account
+
+if TYPE_CHECKING:
+    from trizone.single_process.monitor import Monitor
 
 NEVER_SECONDS: Final = 10**9
 """Suites freeze time in the past, so their items would expire at once."""
@@ -68,8 +73,10 @@ class _SuiteCommands:
         self._front = front
         self._tenants = front.tenants
         self._latest: deque[bytes] = deque(maxlen=LATEST_MAX)
-        self._of_mock: set[str] = set()  # these two hold TableIds
+        self._of_mock: set[str] = set()  # these three hold TableIds
         self._before_test: set[str] = set()
+        self._before_check: set[str] = set()
+        self._monitor: Monitor | None = None
         front.on_answer = self._note
 
     def _note(self, owner: Owner, request: HttpRequest, answer: HttpResponse) -> None:
@@ -83,12 +90,30 @@ class _SuiteCommands:
         """Note the tables that a reset of the scope "test" keeps."""
         self._before_test = {id_ for _, tables in await self._tables() for id_ in tables.values()}
 
+    async def begin_check(self) -> None:
+        """Pass all requests through a monitor, and note the tables that a reset of the scope "check" keeps."""
+        from trizone.single_process.monitor import Monitor
+
+        self._before_check = {id_ for _, tables in await self._tables() for id_ in tables.values()}
+        self._monitor = Monitor(is_for_pytest=True)
+        self._front.pass_on = self._monitor.handle
+
+    async def begin_recording(self, trial: object, reads_items: bool) -> None:
+        """As `Monitor.begin`, for one test."""
+        if self._monitor is not None:
+            self._monitor.begin({"": msgspec.convert(trial, Trial) if trial else None}, reads_items=reads_items)
+
+    async def end_recording(self) -> object:
+        """As `Monitor.end`."""
+        return msgspec.to_builtins(await self._monitor.end()) if self._monitor is not None else []
+
     async def reset(self, scope: ResetScope, seed: str, in_place: bool) -> None:
         """Delete the tables of this scope, and renew the seed's. Faults survive a reset `in_place`."""
         prepare, spared = partial(_load_seed, seed) if seed else None, []
         for tenant, tables in await self._tables():
             ids = set(tables.values())
-            ending = {"all": ids, "mock": self._of_mock, "test": ids - self._before_test, "seed": set()}[scope]
+            kept = {"all": set(), "test": self._before_test, "check": self._before_check, "seed": ids}
+            ending = self._of_mock if scope == "mock" else ids - kept[scope]
             names = [name for name, id_ in tables.items() if id_ in ending or id_ in tenant.seeded]
             if in_place or len(names) < len(tables):
                 await tenant.delete_tables(names, prepare)

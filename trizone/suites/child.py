@@ -23,7 +23,7 @@ BACKLOG: Final = 4_096
 STOP_S: Final = 10.0
 MOCKED_HEADER: Final = "x-trizone-mocked"
 """Marks a request whose new table ends with the suite's mock."""
-ResetScope: TypeAlias = Literal["all", "mock", "test", "seed"]
+ResetScope: TypeAlias = Literal["all", "mock", "test", "check", "seed"]
 
 
 def moto_account() -> str:

@@ -16,6 +16,7 @@ from typing import Any, Final, TypeAlias
 from urllib.parse import quote, urlsplit
 from weakref import WeakSet
 
+from trizone.check import ORIGIN_HEADER
 from trizone.local.aws_environment import IGNORES_ENDPOINTS
 from trizone.local.own_clusters import is_own_cluster
 from trizone.suites import capacities
@@ -38,6 +39,9 @@ class Redirect:
     def __init__(self, server: ServerProcess, patches: Patches, warn: Callable[[str], None]) -> None:
         self.region = ""
         self.hidden: dict[str, str | None] = {}
+        self.origin: Callable[[int], str] | None = None
+        """For a check: gives the origin header, for the port of the test's own cluster or 0. The server then relays
+        the requests for such clusters, so that it sees them too."""
         self._server = server
         self._warn = warn
         self._endpoints: WeakSet[Any] = WeakSet()
@@ -58,7 +62,14 @@ class Redirect:
 
     def _prepare(self, original: _Method, endpoint: Any, request: Any) -> Any:
         prepared = original(endpoint, request)
-        if endpoint._endpoint_prefix not in SERVICES or is_own_cluster(prepared.url):
+        if endpoint._endpoint_prefix not in SERVICES:
+            return prepared
+        is_own = is_own_cluster(prepared.url)
+        if self.origin is not None and (not is_own or prepared.url.startswith("http://127.0.0.1:")):
+            prepared.headers[ORIGIN_HEADER] = self.origin((urlsplit(prepared.url).port or 0) if is_own else 0)
+            if is_own:
+                return self._addressed(prepared, "", endpoint, request)
+        if is_own:
             return prepared
         self.region = region = request.context.get("client_region") or _signed_region(prepared)
         self._endpoints.add(endpoint)
@@ -69,6 +80,10 @@ class Redirect:
             prepared.body, prepared.headers["Content-Length"] = body, str(len(body))
             self._warn(capacities.WARNING)
         prefix = f"/key/{quote(moto_account())}" + (region and f"/region/{quote(region)}")
+        return self._addressed(prepared, prefix, endpoint, request)
+
+    def _addressed(self, prepared: Any, prefix: str, endpoint: Any, request: Any) -> Any:
+        """Point the request at the server."""
         prepared.url = f"{self._server.endpoint}{prefix}/"
         prepared.trizone_seconds = getattr(request.context.get("client_config"), "read_timeout", None)
         prepared.trizone_may_block = not type(endpoint).__module__.startswith("aiobotocore") or self._expects_moto()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import ClassVar, Final
 
@@ -29,7 +29,7 @@ class SuiteRun:
         self._stack = stack = ExitStack()
         self.process = ServerProcess()
         stack.callback(self.process.close)
-        patches = Patches()
+        self.patches = patches = Patches()
         stack.callback(patches.close)
         self.tables = TableLifetimes(self.process, patches)
         self._redirect = Redirect(self.process, patches, self.warnings.append)
@@ -45,6 +45,10 @@ class SuiteRun:
     def close(self) -> None:
         """Undo the patches and stop the server."""
         self._stack.close()
+
+    def label_requests(self, origin: Callable[[int], str]) -> None:
+        """Give each request the header that a check needs; see `Redirect.origin`."""
+        self._redirect.origin = origin
 
     def set_endpoint_variables(self) -> None:
         """Redirect all child processes. Call it once the suite's imports have set their own variables."""

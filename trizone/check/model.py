@@ -1,0 +1,161 @@
+"""What a check records of a test, and what it concludes. Pure."""
+
+from __future__ import annotations
+
+from typing import Final, Literal, NamedTuple, TypeAlias, get_args
+
+from msgspec import Struct
+
+Kind: TypeAlias = Literal["unprocessed", "short-page", "lost-reply", "stale-read", "conflict", "duplicate-batch"]
+KINDS: Final[tuple[Kind, ...]] = get_args(Kind)
+REMAINDERS: Final = ("UnprocessedItems", "UnprocessedKeys", "LastEvaluatedKey", "NextToken")
+"""The members by which a reply says that work remains."""
+Values: TypeAlias = dict[str, str]
+"""A nested value as short texts by path, such as {"address.city": "Oslo"}."""
+
+
+class Origin(Struct, frozen=True, omit_defaults=True):
+    """Where a request comes from, as a hook in the tested process sees it. The test's own requests have no `file`."""
+
+    test: str = ""
+    file: str = ""
+    line: int = 0
+    function: str = ""
+    call: str = ""
+    """The same for all requests of one call from the test into the application."""
+    entry: str = ""
+    """The application's function that the test has called."""
+    request: str = ""
+    """Identifies the request in `RecordedRun.looked` and `RecordedRun.endings`."""
+    trigger: Literal["", "mapping", "direct"] = ""
+    """Whether a stream's handler makes the request, and whether a mapping or the test has called that."""
+    port: int = 0
+    """Of the test's own `Cluster`, if the request is for one."""
+
+
+class Site(Struct, frozen=True, order=True, omit_defaults=True):
+    """A line of the application, or else a shape of request: a table and an expression."""
+
+    file: str = ""
+    line: int = 0
+    function: str = ""
+    table: str = ""
+    operation: str = ""
+    expression: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.file}:{self.line}" if self.file else f"{self.table}:{self.operation}"
+
+
+class Exchange(Struct, omit_defaults=True):
+    """A request on items, and what came of it. `site` is None for the test's own requests."""
+
+    site: Site | None
+    origin: Origin
+    operation: str
+    table: str
+    expression: str
+    digest: str
+    """Equal for requests that differ at most in their token."""
+    keys: list[str]
+    """One for each item. A range of items has the prefix that all their keys share."""
+    group: Literal["", "batch", "transaction", "page"] = ""
+    writes: bool = False
+    is_idempotent: bool = False
+    """Whether repeating the write cannot change its effect or its reply."""
+    lag: Literal["", "stale-reads", "stale-index"] = ""
+    """The fault that can make this read stale."""
+    limit: int = 0
+    is_filtered: bool = False
+    start: str = ""
+    """The digest of the key from which a page continues."""
+    # The rest is known after the reply.
+    fault: str = ""
+    """The fault that has changed the reply."""
+    error: str = ""
+    is_condition_failed: bool = False
+    rows: int = 0
+    next: str = ""
+    left: list[str] = []
+    """The keys that a batch has not processed."""
+    old_item: str = ""
+    """The digest of the old attributes that a write has returned."""
+    after: dict[str, Values] = {}
+    """The written items by key, as they are stored now. A deleted one has no values."""
+
+
+class Ending(NamedTuple):
+    """How a function of the application has ended."""
+
+    has_raised: bool
+    result: Values
+
+
+class RecordedRun(Struct):
+    """One run of one test. A command whose tests are unknown counts as one test."""
+
+    exchanges: list[Exchange]
+    outcome: Literal["passed", "assertion", "crash", "error", "failed", "stopped", "skipped"]
+    """A "crash" is a slip such as KeyError, and an "error" any other exception. "failed" does not say which."""
+    failure: str = ""
+    """One line on why the test has not passed."""
+    output: str = ""
+    seconds: float = 0.0
+    looked: dict[str, bool] = {}
+    """By request: whether the code has read the member of the reply that says what remains."""
+    endings: dict[str, list[Ending | None]] = {}
+    """By request: the application's functions that it came from, outermost first. Only Python tells these."""
+
+
+class Trial(Struct, frozen=True):
+    """A rerun of `test` in which `fault` strikes a site's request with the number `occurrence`, counted from 0."""
+
+    test: str
+    kind: Kind
+    site: Site
+    fault: str
+    occurrence: int
+    hidden_write: int = 0
+    """For a stale read: the number of the application's write at which the lag begins."""
+    repeats: int = 2
+    """How often in a row a batch, or its remainder, comes back partly unprocessed."""
+
+
+class Verdict(NamedTuple):
+    """What a trial has shown, in sentences for the report."""
+
+    is_confirmed: bool
+    title: str
+    dynamodb: str
+    code: str
+    effect: str
+
+
+class Finding(NamedTuple):
+    """A verdict with the trial that repeats it. `exchange` is the disturbed one."""
+
+    trial: Trial
+    exchange: Exchange
+    verdict: Verdict
+    output: str
+
+
+def at_site(run: RecordedRun, site: Site) -> list[Exchange]:
+    """Return the exchanges of one site, in order."""
+    return [each for each in run.exchanges if each.site == site]
+
+
+def rest_of_call(exchanges: list[Exchange], position: int) -> list[Exchange]:
+    """Return the later exchanges of the same call into the application.
+
+    If calls are unknown, these are the writes that follow without a read between them.
+    """
+    call, rest = exchanges[position].origin.call, []
+    for later in range(position + 1, len(exchanges)):
+        each = exchanges[later]
+        if not (each.origin.call == call if call else each.writes):
+            if call and each.site is not None:
+                continue  # another thread or task
+            break
+        rest.append(each)
+    return rest

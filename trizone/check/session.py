@@ -1,0 +1,123 @@
+"""One check from its options to its report, for pytest and `trizone run` alike. It reads and writes the files."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import msgspec
+
+from trizone.check.model import KINDS, Kind, Site, Trial
+from trizone.check.report import Report, json_form, text_lines
+from trizone.check.search import Runner, Search, Target
+from trizone.cluster.runtime.text_files import decode_text, read_limited
+
+_COMMENT: Final = re.compile(r"(?:#|//|/\*)\s*trizone:\s*accept\b([\w\s,-]*)")
+
+
+class CheckOptions(NamedTuple):
+    """`only` has selectors of the form KIND, SITE or KIND@SITE. `root` is the folder to which sites are relative."""
+
+    root: Path
+    report: Path | None = None
+    baseline: Path | None = None
+    only: tuple[str, ...] = ()
+
+
+class _ListedSite(msgspec.Struct, frozen=True):
+    kind: Kind
+    file: str | None = None
+    function: str | None = None
+    operation: str = ""
+    table: str = ""
+    expression: str = ""
+
+    def identity(self) -> tuple[str | None, ...]:
+        """Leave out the line, so that edits above a site do not bring its finding back."""
+        place = (self.file, self.function or "") if self.file else (self.table, self.expression)
+        return self.kind, self.operation, *place
+
+
+class _BaselineFile(msgspec.Struct):
+    findings: list[_ListedSite]
+    accepted: list[_ListedSite] = []
+
+
+class CheckSession:
+    """Feed `search` the first runs, call `run`, and then `finish`. The constructor raises ValueError for an option."""
+
+    def __init__(self, options: CheckOptions) -> None:
+        self.search = Search()
+        self.options = options
+        self._accepted: list[Target] = []
+        self._baseline = _read_baseline(options.baseline) if options.baseline else set()
+        self._lines = cache(self._read_lines)
+        if options.report is not None and not _is_writable(options.report):
+            raise ValueError(f"The report cannot be written to {options.report}; name a file in a folder that exists.")
+        for each in options.only:
+            if re.fullmatch("[a-z-]+@.*", each) and each.partition("@")[0] not in KINDS:
+                raise ValueError(f"There is no kind {each.partition('@')[0]!r}; the kinds are {', '.join(KINDS)}.")
+
+    def run(self, runner: Runner, on_progress: Callable[[int, int], None]) -> None:
+        """Check the sites that are selected and not accepted."""
+        selected = [each for each in self.search.targets.values() if self._is_selected(each)]
+        self._accepted = [each for each in selected if self._is_accepted(each)]
+        self.search.targets = {(each.kind, each.site): each for each in selected if each not in self._accepted}
+        self.search.run(runner, on_progress)
+
+    def finish(self, command: Callable[[Trial], str]) -> tuple[list[str], bool]:
+        """Write the report file. Return the lines to print, and whether the check has failed."""
+        report = Report(list(self.search.targets.values()), self._accepted, self.search.reruns, command)
+        lines = list(text_lines(report, lambda site: self._source(site, 0), with_output=bool(self.options.only)))
+        if self.options.only and not (report.targets or report.accepted):
+            lines.append(f"Warning: no call site matches {' or '.join(map(repr, self.options.only))}.")
+        if self.options.report is not None:
+            try:
+                self.options.report.write_text(json.dumps(json_form(report), indent=2) + "\n")
+            except OSError as error:
+                return [*lines, f"Error: {self.options.report} cannot be written: {error.strerror}."], True
+        return lines, report.confirmed > 0
+
+    def _is_selected(self, target: Target) -> bool:
+        places = (str(target.site), target.site.file or target.site.table)
+        names = {target.kind, *places, *(f"{target.kind}@{place}" for place in places)}
+        return not self.options.only or any(each.removeprefix("./") in names for each in self.options.only)
+
+    def _is_accepted(self, target: Target) -> bool:
+        site = target.site
+        listed = _ListedSite(target.kind, site.file, site.function, site.operation, site.table, site.expression)
+        above = self._source(site, 1).lstrip()
+        for comment in filter(None, (_COMMENT.search(self._source(site, 0)), _COMMENT.match(above))):
+            kinds = set(re.findall(r"[\w-]+", comment[1])).intersection(KINDS)
+            if not kinds or target.kind in kinds:
+                return True
+        return listed.identity() in self._baseline
+
+    def _source(self, site: Site, lines_above: int) -> str:
+        lines, number = self._lines(site.file) if site.file else [], site.line - lines_above
+        return lines[number - 1] if 0 < number <= len(lines) else ""
+
+    def _read_lines(self, file: str) -> list[str]:
+        with suppress(OSError):
+            return [line.decode(errors="replace") for line in read_limited(self.options.root / file).splitlines()]
+        return []
+
+
+def _read_baseline(path: Path) -> set[tuple[str | None, ...]]:
+    try:
+        content = msgspec.json.decode(decode_text(read_limited(path)), type=_BaselineFile)
+    except OSError as error:
+        raise ValueError(f"The baseline {path} cannot be read: {error.strerror}.") from None
+    except (ValueError, msgspec.DecodeError, RecursionError) as error:
+        raise ValueError(f"The baseline {path} is not the JSON report of a check: {error}.") from None
+    return {each.identity() for each in (*content.findings, *content.accepted)}
+
+
+def _is_writable(file: Path) -> bool:
+    return not file.is_dir() and os.access(file if file.exists() else f"{file.parent}/.", os.W_OK)

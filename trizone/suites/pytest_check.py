@@ -1,0 +1,212 @@
+"""The hooks that `pytest --trizone-check` adds: they record each test, and then rerun some. See docs/using/check.md."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from typing import Any, Final
+
+import msgspec
+import pytest
+from _pytest.runner import runtestprotocol
+
+from trizone.check.model import Exchange, RecordedRun, Trial
+from trizone.check.report import selector
+from trizone.check.search import Plan, Runner
+from trizone.check.session import CheckOptions, CheckSession
+from trizone.suites.call_sites import CallSites
+from trizone.suites.origins import Origins
+from trizone.suites.run import SuiteRun
+from trizone.suites.watchdog import Watchdog
+
+TRIALS: Final = 3
+REPEATS: Final = 3
+OUTPUT_MAX: Final = 20_000
+SLIPS: Final = (KeyError, IndexError, TypeError, AttributeError, StopIteration, UnboundLocalError, ZeroDivisionError)
+"""The exceptions that code seldom raises on purpose."""
+NO_SITES: Final = (
+    "Warning: the application made no request that could be checked. Requests of tests, of fixtures and of code in "
+    "folders named test or tests are never disturbed."
+)
+_SILENCED: Final = ("pytest_runtest_logreport", "pytest_exception_interact")
+
+
+def register_check(
+    config: pytest.Config, run: SuiteRun, report: str = "", baseline: str = "", only: Sequence[str] = ()
+) -> None:
+    """Add the check to this run of pytest. Raises pytest.UsageError for a bad option."""
+    root = config.invocation_params.dir
+    files = (root / each if each else None for each in (report, baseline))
+    try:
+        session = CheckSession(CheckOptions(root, next(files), next(files), tuple(only)))
+    except ValueError as error:
+        raise pytest.UsageError(str(error)) from None
+    config.pluginmanager.register(CheckPlugin(run, session), "trizone-check")
+
+
+class CheckPlugin:
+    """Records the first run of every test. Reruns happen in this process, each with all fixtures set up anew."""
+
+    def __init__(self, run: SuiteRun, session: CheckSession) -> None:
+        self._run, self._session = run, session
+        self._sites = CallSites(session.options.root)
+        self._origins, self._watchdog = Origins(self._sites, run.patches), Watchdog(self._sites)
+        run.label_requests(self._origins.header)
+        self._items: dict[str, tuple[pytest.Item, float]] = {}  # with the seconds of the first run
+        self._reports: list[pytest.TestReport] = []
+        self._error: BaseException | None = None  # the current test's first
+        self._usual_s: float | None = None  # during a rerun
+        self._slowest_setup_s = 0.0
+        self._has_sites = False
+        self._lines: list[str] = []
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_configure(self, config: pytest.Config) -> None:
+        """Keep xdist from distributing the tests, since one process must see them all."""
+        if hasattr(config.option, "numprocesses"):
+            config.option.numprocesses, config.option.dist, config.option.tx = 0, "no", []
+
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> Generator[None, Any, None]:
+        """Check the sites after the suite has run, and after coverage tools have finished."""
+        self._sites.test_files = {str(item.path) for item in session.items}
+        self._run.process.call("begin_check")
+        if (yield).excinfo is not None or session.config.option.collectonly:
+            return
+        try:
+            with _silenced(session.config, self._reports):
+                self._session.run(Runner(self._rerun, 1, TRIALS, REPEATS), _ProgressLine(session.config))
+        except KeyboardInterrupt:
+            session.shouldstop = "the check was interrupted"
+        self._lines, has_failed = self._session.finish(lambda trial: self._command(session.config, trial))
+        self._lines += [] if self._has_sites else [NO_SITES]
+        session.testsfailed += has_failed or bool(session.shouldstop)
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, Any, None]:
+        """Learn a test's sites. One that sets its own faults expects to see just those."""
+        self._begin(None, is_rerun=False)
+        yield
+        run = self._end()
+        self._has_sites |= any(each.site for each in run.exchanges)
+        if "trizone_faults" not in getattr(item, "fixturenames", ()):
+            self._items[item.nodeid] = item, run.seconds
+            self._session.search.learn(item.nodeid, run, is_comparable=False)
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[object]) -> Generator[None, Any, None]:
+        """Leave out the requests of wider fixtures, which belong to no single test."""
+        with ExitStack() as stack:
+            if fixturedef.scope != "function":
+                stack.enter_context(self._origins.paused())
+            yield
+
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_call(self) -> Generator[None, Any, None]:
+        """Limit the time of a rerun. What follows the test is its cleaning up."""
+        with self._limited():
+            yield
+        self._origins.is_paused = True
+
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_setup(self) -> Generator[None, Any, None]:
+        """Limit the time of a rerun's fixtures, which may call the application too."""
+        with self._limited(self._slowest_setup_s):
+            yield
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+        """Note the exception with which a test has failed."""
+        if (yield).get_result().failed and call.excinfo is not None:
+            self._error = self._error or call.excinfo.value
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        """Note the outcome of a phase or a subtest in the first run."""
+        self._reports.append(report)
+        if report.when == "setup":
+            self._slowest_setup_s = max(self._slowest_setup_s, report.duration)
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
+        """Print the report."""
+        if self._lines:
+            terminalreporter.section("Trizone check")
+        for line in self._lines:
+            terminalreporter.write_line(line, red=": confirmed: " in line, yellow=": possible: " in line)
+
+    def _limited(self, at_least_s: float = 0.0) -> Any:
+        return ExitStack() if self._usual_s is None else self._watchdog.limiting(max(self._usual_s, at_least_s))
+
+    def _rerun(self, plan: Plan) -> dict[str, RecordedRun]:
+        ((test, trial),) = plan.items()
+        item, self._usual_s = self._items[test]
+        self._run.tables.reset("check")
+        self._begin(trial, is_rerun=True)
+        runtestprotocol(item, nextitem=None)
+        return {test: self._end()}
+
+    def _begin(self, trial: Trial | None, *, is_rerun: bool) -> None:
+        self._reports.clear()
+        self._error, self._watchdog.has_fired = None, False
+        self._run.process.call("begin_recording", trial=msgspec.to_builtins(trial), reads_items=is_rerun)
+        self._origins.begin(trial, is_rerun=is_rerun)
+
+    def _end(self) -> RecordedRun:
+        looked, endings = self._origins.end()
+        exchanges = msgspec.convert(self._run.process.call("end_recording"), list[Exchange])
+        run = RecordedRun(exchanges, "passed", seconds=sum(each.duration for each in self._reports))
+        run.looked, run.endings, error = looked, endings, self._error
+        if failed := next((each for each in self._reports if each.failed), None):
+            is_assertion = isinstance(error, AssertionError) or not isinstance(error, Exception)
+            run.outcome = "assertion" if is_assertion else "crash" if type(error) in SLIPS else "error"
+            message = getattr(getattr(failed.longrepr, "reprcrash", None), "message", "") or failed.longreprtext
+            run.failure, run.output = message.strip().partition("\n")[0][:200], failed.longreprtext[-OUTPUT_MAX:]
+        elif any(each.skipped for each in self._reports):
+            run.outcome = "skipped"
+        run.outcome = "stopped" if self._watchdog.has_fired else run.outcome
+        self._error = None
+        return run
+
+    def _command(self, config: pytest.Config, trial: Trial) -> str:
+        file, separator, name = trial.test.partition("::")
+        test = os.path.relpath(config.rootpath / file, self._session.options.root) + separator + name
+        return shlex.join(("pytest", "--trizone-check", f"--trizone-only={selector(trial)}", test))
+
+
+@contextmanager
+def _silenced(config: pytest.Config, reports: list[pytest.TestReport]) -> Iterator[None]:
+    """Keep the reports of reruns from all plugins, and add them to `reports`. Subtests report on their own."""
+    manager: Any = config.pluginmanager
+    original = manager._inner_hookexec
+
+    def execute(name: str, implementations: Any, arguments: dict[str, Any], is_first_only: bool) -> Any:
+        if name == _SILENCED[0]:
+            reports.append(arguments["report"])
+        return [] if name in _SILENCED else original(name, implementations, arguments, is_first_only)
+
+    manager._inner_hookexec = execute
+    try:
+        yield
+    finally:
+        manager._inner_hookexec = original
+
+
+class _ProgressLine:
+    """Prints a dot for each site and behaviour that is done, as pytest does for tests."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self._reporter: Any = config.pluginmanager.get_plugin("terminalreporter")
+        self._shown: int | None = None
+
+    def __call__(self, done: int, total: int) -> None:
+        if self._reporter is None or not total:
+            return
+        if self._shown is None:
+            self._shown = 0
+            self._reporter.write(f"\nTrizone reruns tests for {total} pairs of call site and behaviour\n")
+        for number in range(self._shown + 1, done + 1):
+            self._reporter.write("." if number % 60 and number < total else f". [{number * 100 // total:3}%]\n")
+        self._shown = max(self._shown, done)
+        self._reporter.flush()

@@ -1,0 +1,120 @@
+"""Sees what the application does with a reply: whether it reads the remainder, and what its functions return."""
+
+from __future__ import annotations
+
+import dis
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from enum import Enum
+from itertools import islice
+from json import loads
+from types import FrameType, FunctionType, ModuleType
+from typing import Any, Final
+
+from trizone.check.case import BARE_BOOLEAN
+from trizone.check.model import REMAINDERS, Ending, Values
+
+DEPTH_MAX: Final = 6
+LEAVES_MAX: Final = 2_000
+TEXT_MAX: Final = 200
+_RETURNS: Final = ("RETURN_VALUE", "RETURN_CONST")
+_SUSPENSIONS: Final = ("YIELD_VALUE", "RESUME")
+
+
+class WatchedReply(dict[str, Any]):
+    """A reply that calls `on_look` when the code may have read what remains."""
+
+    on_look: Callable[[], None]
+
+    def _note(self, name: object) -> None:
+        if name in REMAINDERS:
+            self.on_look()
+
+    def __getitem__(self, name: str) -> Any:
+        self._note(name)
+        return super().__getitem__(name)
+
+    def __contains__(self, name: object) -> bool:
+        self._note(name)
+        return super().__contains__(name)
+
+    def get(self, name: str, default: Any = None, /) -> Any:
+        """As `dict.get`."""
+        return self[name] if name in self else default  # noqa: SIM401 (this is `get`)
+
+    def pop(self, name: str, /, *default: Any) -> Any:
+        """As `dict.pop`."""
+        self._note(name)
+        return super().pop(name, *default)
+
+    def __iter__(self) -> Iterator[str]:  # with this, a copy reads each member through `__getitem__`
+        return super().__iter__()
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return dict, (dict(self),)
+
+
+class ReturnWatch:
+    """Notes how frames end. It uses the profiler's hook, because coverage tools use the tracer's."""
+
+    def __init__(self) -> None:
+        self.endings: dict[FrameType, Ending | None] = {}
+        self.after_return: dict[FrameType, Callable[[], object]] = {}
+        """Called once the frame has returned without an error."""
+
+    def watch(self, frames: list[FrameType]) -> None:
+        """Note these frames, and watch the calling thread."""
+        for frame in frames:
+            self.endings.setdefault(frame, None)
+        if sys.getprofile() is None:
+            sys.setprofile(self._on_event)
+
+    def close(self) -> None:
+        """Stop watching, and let go of the frames. Other threads stop at their next event."""
+        self.endings, self.after_return = {}, {}
+
+    def _on_event(self, frame: FrameType, event: str, value: object) -> None:
+        if not self.endings:
+            sys.setprofile(None)
+        elif event == "return" and frame in self.endings:
+            instruction = dis.opname[frame.f_code.co_code[frame.f_lasti]]
+            if instruction not in _SUSPENSIONS:
+                self.endings[frame] = Ending(instruction not in _RETURNS, result_values(value))
+            if instruction in _RETURNS and frame in self.after_return:
+                self.after_return.pop(frame)()
+
+
+def result_values(result: object) -> Values:
+    """Return the parts of a result that are not empty or false. All members of a list share one path."""
+    if isinstance(result, bool):
+        return {BARE_BOOLEAN: "True"} if result else {}
+    texts: dict[str, list[str]] = {}
+    with suppress(Exception):  # the application's objects may do anything
+        for path, text in islice(_leaves("result", result, DEPTH_MAX), LEAVES_MAX):
+            texts.setdefault(path, []).append(text)
+    return {path: "\n".join(sorted(each)) for path, each in texts.items()}
+
+
+def _leaves(path: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
+    """Walk a value without running its code, and without reading a `WatchedReply`."""
+    if isinstance(value, str | bytes) and value[:1] in ("{", "[", b"{", b"["):
+        with suppress(ValueError):  # the body of an HTTP response
+            value = loads(value)
+    if value is None or value is False or not depth or isinstance(value, type | ModuleType | FunctionType):
+        return
+    members: Any
+    if isinstance(value, dict):
+        members = (each for each in dict.items(value) if each[0] != "ResponseMetadata")
+    elif isinstance(value, tuple | list | set | frozenset):
+        members = enumerate(value) if isinstance(value, tuple) else (("*", each) for each in value)
+    elif hasattr(type(value), "__dataclass_fields__"):
+        members = ((name, getattr(value, name)) for name in type(value).__dataclass_fields__)  # type: ignore[attr-defined]
+    elif hasattr(value, "__dict__") and not isinstance(value, Enum | str | int):
+        members = [("class", type(value).__name__), *vars(value).items()]
+    else:
+        if value not in ("", b""):
+            yield path, repr(value)[:TEXT_MAX]
+        return
+    for name, member in members:
+        yield from _leaves(f"{path}.{name}", member, depth - 1)
