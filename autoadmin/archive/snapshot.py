@@ -14,7 +14,7 @@ from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.partitions import read_partition
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import manifest as manifests
-from trizone.cluster.archive.encoding import RunBuilder
+from trizone.cluster.archive.encoding import RunBuilder, row_count
 from trizone.cluster.archive.manifest import Run, TableSnapshot, with_snapshot
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.key_range import ALL_KEYS
@@ -35,6 +35,7 @@ class _Unverified(NamedTuple):
     epoch: int
     start: bytes
     size: int = 0
+    items: int = 0
     is_due: bool = False
 
 
@@ -79,9 +80,10 @@ class SnapshotCopy:
                     builder.add(found.rows, start, found.last_key)
                     await self._pace(len(found.rows), busy=found.busy)
                 start = next_key(found.last_key) if found.more else partition.high
-                size = unverified.size + len(found.rows)
-                is_due = not found.more or size >= max(manifests.RUN_BYTES, reply.size / ROUNDS)
-                unverified = unverified._replace(size=size, is_due=is_due)
+                size, items = unverified.size + len(found.rows), unverified.items + row_count(found.rows)
+                # Rounds go by items, because the rows of small items have many times the partition's size.
+                is_due = not found.more or (size >= manifests.RUN_BYTES and items >= reply.items / ROUNDS)
+                unverified = unverified._replace(size=size, items=items, is_due=is_due)
         if builder.raw_size:
             self.runs.append(await self._writer.put_run(builder))
             self._starts.append(self._position)

@@ -77,7 +77,7 @@ class RunBuilder:
         """Add a block of rows in MessagePack."""
         self._parts.append((first_key, last_key, len(rows), isal_zlib.compress(rows, 1)))
         self.raw_size += len(rows)
-        self._rows += _array_length(rows)
+        self._rows += row_count(rows)
 
     def finish(self, name: str, cipher: TableCipher | None = None) -> tuple[Run, bytes]:
         """The run's description and its object. It needs at least one block."""
@@ -115,8 +115,8 @@ def last_key_of(run: Run, cipher: TableCipher | None) -> bytes:
     return _opened(run, run.last_key, run.size, cipher)
 
 
-def _array_length(packed: bytes) -> int:
-    """From the head of a MessagePack array."""
+def row_count(packed: bytes) -> int:
+    """Return the number of rows in a MessagePack array, from its head."""
     return packed[0] & 0x0F if packed[0] < 0xDC else int.from_bytes(packed[1 : 3 if packed[0] == 0xDC else 5], "big")
 
 
