@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from typing import Final, NamedTuple, TypeVar
 
 import msgspec
@@ -18,11 +18,14 @@ from trizone.cluster.archive.names import Retired, root_prefix
 from trizone.cluster.archive.records import ArchivedPeriod, BackupManifest, Fork
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, ObjectStoreError, StoreUnavailableError
+from trizone.cluster.runtime.tasks import start, unwrap
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.table import TableKeys
 
 T = TypeVar("T")
 LISTINGS_MAX: Final = 5
+READS_AT_ONCE: Final = 8
+"""A read of an object store takes tens of milliseconds, however small it is."""
 FORK: Final = "fork"
 
 
@@ -41,6 +44,13 @@ class FoundManifest(NamedTuple):
     name: str
     manifest: TableManifest
     damaged: tuple[str, ...] = ()
+
+
+async def in_order(reads: Sequence[Callable[[], Awaitable[T]]]) -> AsyncIterator[T]:
+    """Run the reads `READS_AT_ONCE` at a time, and yield their results in order, up to the first error."""
+    for first in range(0, len(reads), READS_AT_ONCE):
+        for result in await asyncio.gather(*map(start, reads[first : first + READS_AT_ONCE])):
+            yield unwrap(result)
 
 
 async def names_in(store: ObjectStore, prefix: str, form: re.Pattern[str]) -> list[str]:

@@ -12,29 +12,25 @@ Times are milliseconds since the epoch. A parameter `keys` is a range of row key
 
 from __future__ import annotations
 
-import asyncio
 from bisect import bisect_left, bisect_right
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from functools import partial
 from heapq import heappop, heappush
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeAlias, TypeVar
 
 from trizone.cluster.archive.encoding import CHANGES, ITEMS, ArchiveDamagedError, Block, ChangeRow, ItemRow, last_key_of
-from trizone.cluster.archive.folder import NotArchivedError, TableFolder
+from trizone.cluster.archive.folder import NotArchivedError, TableFolder, in_order
 from trizone.cluster.archive.manifest import Contents, Period, Run
 from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.key_range import KeyRange
-from trizone.cluster.runtime.tasks import start, unwrap
 from trizone.dynamo import codec
 from trizone.dynamo.keys import next_key
 
 RANGE_BYTES = 16 << 20
 """About how many bytes of changes, before compression, are folded at a time, unless many runs overlap (`_ranges`)."""
 RANGE_BYTES_MAX = 128 << 20
-READS_AT_ONCE: Final = 8
-"""A range needs a small read of every run, and each read of an object store takes tens of milliseconds."""
 PAGE_BYTES: Final = 256 << 10
 PAGE_ROWS = 500
 """A page ends at this many records or at `PAGE_BYTES`, whichever comes first."""
@@ -64,7 +60,6 @@ class NetChange(NamedTuple):
 
 
 _Record = TypeVar("_Record", PastItem, NetChange)
-_Read = TypeVar("_Read")
 
 
 async def items_of(folder: TableFolder, source: ArchivedPeriod, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:
@@ -194,22 +189,15 @@ async def _folded_changes(
     async def rows_of(run: Run, blocks: list[Block]) -> list[ChangeRow]:
         return [row async for rows in folder.rows(run, blocks, CHANGES, cipher) for row in rows]
 
-    indexes = [index async for index in _in_order([partial(folder.index, run, cipher) for run in runs])]
+    indexes = [index async for index in in_order([partial(folder.index, run, cipher) for run in runs])]
     for part in _ranges([block for index in indexes for block in _overlapping(index, keys)], keys):
         folded: _ChangesByKey = {}
         wanted = zip(runs, (_overlapping(index, part) for index in indexes), strict=True)
-        async for rows in _in_order([partial(rows_of, run, blocks) for run, blocks in wanted if blocks]):
+        async for rows in in_order([partial(rows_of, run, blocks) for run, blocks in wanted if blocks]):
             for row in rows:
                 if period.first <= row[1] <= period.last and part.low <= row[0] < part.high:
                     folded[row[0]] = fold(folded.get(row[0]), row)
         yield part, folded
-
-
-async def _in_order(reads: Sequence[Callable[[], Awaitable[_Read]]]) -> AsyncIterator[_Read]:
-    """Run the reads `READS_AT_ONCE` at a time, and yield their results in order, up to the first error."""
-    for first in range(0, len(reads), READS_AT_ONCE):
-        for result in await asyncio.gather(*map(start, reads[first : first + READS_AT_ONCE])):
-            yield unwrap(result)
 
 
 def _ranges(blocks: list[Block], keys: KeyRange) -> Iterator[KeyRange]:
