@@ -97,6 +97,7 @@ PURE = {
     "storagenode/capacity": "reporter",
     "storagenode/state": "",
     "storagenode/vectors": "",
+    "trizone/check": "session",
     "trizone/cluster/archive": "folder keys",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "executor fan_out lane pushed_catalog",

@@ -81,7 +81,7 @@ class Exchange(Struct, omit_defaults=True):
     old_item: str = ""
     """The digest of the old attributes that a write has returned."""
     after: dict[str, Values] = {}
-    """The written items by key, as they are stored now. A deleted one has no values."""
+    """The written items by key, as they are stored now."""
 
 
 class Ending(NamedTuple):

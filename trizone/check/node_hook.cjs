@@ -16,9 +16,11 @@ const REMAINDERS = ["UnprocessedItems", "UnprocessedKeys", "LastEvaluatedKey", "
 const TEST_CODE = /(^|\/)(tests?|testing|spec|__tests__|__mocks__)\/|[.\-_](test|spec)\.\w+$|(^|\/)test(-[^/]*)?\.\w+$/;
 const FRAME = /^\s*at (?:async )?(?:(.*?) \()?((?:file:\/\/)?\/.*?):(\d+):\d+\)?$/;
 const NAME_MAX = 300;
+const STACKS_MAX = 10_000;
 
 const origins = new AsyncLocalStorage();
 const patched = new WeakSet();
+const knownCallers = new Map();
 const stringify = JSON.stringify;
 let requests = 0;
 let current = { test: "", file: "" };
@@ -35,14 +37,28 @@ function noteOutcome(test, errors) {
   note({ test, outcome: errors.length ? outcome : "passed", output });
 }
 
-/** Returns the application's frames, innermost first, and the frames of the test that has called it. */
+/** Returns the current stack, as `prepare` formats it. */
+function stackBy(prepare) {
+  const { prepareStackTrace, stackTraceLimit } = Error;
+  Object.assign(Error, { prepareStackTrace: prepare, stackTraceLimit: 200 });
+  try {
+    return String(new Error().stack);
+  } finally {
+    Object.assign(Error, { prepareStackTrace, stackTraceLimit });
+  }
+}
+
+/** Returns the application's frames, innermost first, and those of the test. Source maps are slow, hence the cache. */
 function callers() {
-  const limit = Error.stackTraceLimit;
-  Error.stackTraceLimit = 200;
-  const { stack } = new Error();
-  Error.stackTraceLimit = limit;
+  const key = stackBy((_, frames) => frames.filter((each) => !each.getFileName()?.includes("/node_modules/")).join());
+  if (knownCallers.size > STACKS_MAX) knownCallers.clear();
+  if (!knownCallers.has(key)) knownCallers.set(key, callersIn(stackBy(Error.prepareStackTrace)));
+  return knownCallers.get(key);
+}
+
+function callersIn(stack) {
   const application = [], tests = [];
-  for (const [, name = "", place, line] of String(stack).split("\n").map((each) => FRAME.exec(each)).filter(Boolean)) {
+  for (const [, name = "", place, line] of stack.split("\n").map((each) => FRAME.exec(each)).filter(Boolean)) {
     const absolute = place.startsWith("file:") ? fileURLToPath(place) : place;
     if (absolute === __filename || absolute.includes("/node_modules/")) continue;
     const file = path.relative(root, absolute);

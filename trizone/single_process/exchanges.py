@@ -113,6 +113,14 @@ def note_reply(exchange: Exchange, status: int, content: bytes, names: KeyNames)
         exchange.is_condition_failed = not {"ConditionalCheckFailed", "DuplicateItem"}.isdisjoint(codes)
 
 
+def items_in_request(exchange: Exchange, members: list[RequestMember]) -> dict[str, Values]:
+    """Return the written items by key, if the request has them whole. A deleted item is just its key."""
+    if exchange.operation not in ("PutItem", "DeleteItem", "BatchWriteItem"):
+        return {}
+    pairs = zip(exchange.keys, members, strict=True)
+    return {key: values_of(member.attributes) for key, member in pairs if key not in exchange.left}
+
+
 def values_of(item: Mapping[str, Any]) -> Values:
     """Return an item's values by path. A list's length has the path "name.length"."""
     return dict(islice(_leaves("", sorted(item.items())), PATHS_MAX))

@@ -6,7 +6,7 @@ It disturbs a request by setting an ordinary fault just for it. See trizone/chec
 from __future__ import annotations
 
 import logging
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
@@ -24,7 +24,7 @@ from trizone.cluster.net.http_client import HttpClient
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import internal
 from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
-from trizone.single_process.exchanges import consistent, exchange_of, members_of, note_reply
+from trizone.single_process.exchanges import consistent, exchange_of, items_in_request, members_of, note_reply
 from trizone.single_process.observed_cluster import ObservedCluster, relay, send_to_tenant
 from trizone.single_process.tenant import Tenant, error_response
 
@@ -56,7 +56,7 @@ class Monitor:
     def begin(self, plan: Plan, *, reads_items: bool) -> None:
         """Start to record. A trial for the test "" concerns all requests.
 
-        Unless the monitor `reads_items` after each write, requests need not take turns, and nothing meets a fault.
+        If the monitor `reads_items` after writes, those reads could use up a test's own fault in its own cluster.
         """
         self._scripts = {test: Script(trial) for test, trial in plan.items() if trial is not None}
         self._exchanges, self._reads_items, self._has_mappings, self._keys = [], reads_items, False, 0
@@ -108,12 +108,13 @@ class Monitor:
         if self._has_mappings and not self._is_for_pytest and not exchange.origin.test:
             exchange.origin = replace(exchange.origin, trigger="mapping")
         self._keys += len(members)
-        async with cluster.turn if self._reads_items else nullcontext():
-            script = self._scripts.get(exchange.origin.test) or self._scripts.get("")
-            answer = await _disturbed(cluster, request, body, exchange, script.step(exchange) if script else Step())
+        script = self._scripts.get(exchange.origin.test) or self._scripts.get("")
+        step = script.step(exchange) if script else Step()
+        async with cluster.turn(is_alone=step != Step()):
+            answer = await _disturbed(cluster, request, body, exchange, step)
             note_reply(exchange, answer.status, answer.body, names)
             if self._reads_items and exchange.writes and not exchange.error:
-                exchange.after = await cluster.read_items(members)
+                exchange.after = items_in_request(exchange, members) or await cluster.read_items(members)
             if script is not None:
                 script.answered(exchange)
             recorded.append(exchange)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import asynccontextmanager
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -46,17 +47,37 @@ async def relay(client: HttpClient, request: HttpRequest) -> HttpResponse:
 
 
 class ObservedCluster:
-    """`turn` lets one request at a time run, so that a fault for the next request strikes the intended one."""
+    """The monitor's view of one cluster. `send` passes a request on."""
 
     def __init__(self, send: Send) -> None:
         self.send = send
-        self.turn = asyncio.Lock()
+        self._admission = asyncio.Lock()
+        self._running = 0
+        self._is_idle = asyncio.Event()
         self.key_names: dict[str, list[str]] = {}
         """As `KeyNames`."""
         self.lasting: dict[str, int] = {}
         """The ids of the faults that outlast a request, by kind."""
         self.has_other_faults = False
         """Whether the tests have set faults, which the monitor's own requests would use up."""
+
+    @asynccontextmanager
+    async def turn(self, *, is_alone: bool) -> AsyncIterator[None]:
+        """Admit a request. One that runs alone is sure to be the next request, which its fault strikes."""
+        async with self._admission:
+            if is_alone:
+                if self._running:
+                    await self._is_idle.wait()
+                yield
+                return
+            self._running += 1
+            self._is_idle.clear()
+        try:
+            yield
+        finally:
+            self._running -= 1
+            if not self._running:
+                self._is_idle.set()
 
     async def describe(self, tables: Iterable[str]) -> bool:
         """Add the tables to `key_names`, and return whether all exist."""

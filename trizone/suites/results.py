@@ -82,7 +82,16 @@ class ReturnWatch:
             if instruction not in _SUSPENSIONS:
                 self.endings[frame] = Ending(instruction not in _RETURNS, result_values(value))
             if instruction in _RETURNS and frame in self.after_return:
-                self.after_return.pop(frame)()
+                self._call_unwatched(self.after_return.pop(frame))
+
+    def _call_unwatched(self, work: Callable[[], object]) -> None:
+        """Call `work` from the profiler's hook, which gets no events meanwhile. Only an error is noted."""
+        known = set(self.endings)
+        try:
+            work()
+        except Exception:
+            self.endings |= dict.fromkeys(self.endings.keys() - known, Ending(True, {}))
+            raise
 
 
 def result_values(result: object) -> Values:
@@ -101,10 +110,13 @@ def _leaves(path: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
     if isinstance(value, str | bytes) and value[:1] in ("{", "[", b"{", b"["):
         with suppress(ValueError):  # the body of an HTTP response
             value = loads(value)
-    if value is None or value is False or not depth or isinstance(value, type | ModuleType | FunctionType):
+    if value is None or value is False or isinstance(value, type | ModuleType | FunctionType):
         return
     members: Any
-    if isinstance(value, dict):
+    if not depth:
+        members = ()
+        yield path, type(value).__name__
+    elif isinstance(value, dict):
         members = (each for each in dict.items(value) if each[0] != "ResponseMetadata")
     elif isinstance(value, tuple | list | set | frozenset):
         members = enumerate(value) if isinstance(value, tuple) else (("*", each) for each in value)

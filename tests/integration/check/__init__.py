@@ -1,0 +1,1 @@
+"""`pytest --trizone-check` and `trizone run --check`."""
