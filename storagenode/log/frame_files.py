@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_right
+from contextlib import suppress
+from functools import lru_cache
+from typing import Final
 
 from trizone.cluster.runtime.disk import FULL_ERRORS
 from trizone.storagenode.log.batch import Batch
@@ -16,9 +19,13 @@ from trizone.storagenode.log.frames import (
     frame_header,
     parse_frame_header,
 )
+from trizone.storagenode.log.index import LogIndex
 from trizone.storagenode.log.recovery import Scan
 from trizone.storagenode.log.segments import Segments
-from trizone.storagenode.log.summary import encode_summary
+from trizone.storagenode.log.summary import encode_summary, take_in_summary
+
+CACHED_INDEXES: Final = 4
+"""How many spilled segments keep their index after a read."""
 
 
 class FrameFiles:
@@ -34,6 +41,7 @@ class FrameFiles:
         self._capacity = segments.file(found.segment).size() if found.segment else 0
         self._next_batch = found.next_batch
         self._broken: OSError | None = None
+        self.index_of = lru_cache(CACHED_INDEXES)(self._read_index)
         self.wants_fresh = False
         self.fresh = 0
         """From this segment on, no file holds anything of an earlier segment. 0: that is not known of any."""
@@ -141,6 +149,20 @@ class FrameFiles:
             if isinstance(error, OSError):
                 raise LogUnreadable(segment, offset, f"the disk fails: {error}") from error
             raise
+
+    def _read_index(self, segment: int) -> LogIndex:
+        """Return the index of one full segment: from its summary, or else from its frames. Raises as `read` does."""
+        index, summary = LogIndex(), None
+        if (blocks := self.frames.get(segment)) is None:
+            raise LogTrimmed(f"segment {segment:016x} is gone")
+        with suppress(OSError):
+            summary = take_in_summary(self._segments.summary(segment) or b"", segment, index)
+        if summary is None or summary[0] != blocks:
+            index = LogIndex()
+            for block in blocks:
+                start, body = self.read(segment, block * BLOCK)
+                index.replay(body, 0, len(body), segment, start)
+        return index
 
     def _read_body(self, segment: int, offset: int) -> tuple[int, bytes]:
         blocks = self.frames[segment]

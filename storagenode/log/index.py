@@ -2,6 +2,9 @@
 
 Recovery and normal writing index the same records, so a restart reproduces the state before it.
 A location is one 64-bit number: segment << 32 | byte offset of the record in the segment.
+
+The log may be as large as the node's data, so only the locations in its newest segments stay in memory. Of the older,
+*spilled* entries the index knows just the segment, whose summary has their locations (`frame_files.py`).
 """
 
 from __future__ import annotations
@@ -18,6 +21,8 @@ from trizone.replication.messages import MEMBERSHIP, Entry
 from trizone.storagenode.log import records
 from trizone.storagenode.log.records import HEADER_BYTES, frame_record
 
+INDEXED_SEGMENTS: Final = 2
+"""How many full segments keep their locations in memory."""
 _OFFSET_BITS: Final = 32
 _OFFSET_MASK: Final = (1 << _OFFSET_BITS) - 1
 
@@ -37,9 +42,9 @@ class UnexpectedRecord(ValueError):  # noqa: N818
 
 
 class Positions:
-    """The entries of one partition: consecutive positions, eight bytes each, and the spans of their epochs."""
+    """The entries of one partition: consecutive positions, their locations, and the spans of their epochs."""
 
-    __slots__ = ("_epoch", "epochs", "first", "locations", "memberships", "next")
+    __slots__ = ("_epoch", "epochs", "first", "located", "locations", "memberships", "next", "spilled")
 
     def __init__(self) -> None:
         self.memberships: list[tuple[int, bytes]] = []
@@ -50,7 +55,11 @@ class Positions:
         """Forget all entries; the next one will be `first`."""
         self.first = first
         self.next = first
+        self.located = first
+        """The first position in `locations`. Those from `first` up to it are spilled."""
         self.locations = array("Q")
+        self.spilled = (array("Q"), array("I"))
+        """The first position in each segment that has spilled entries, and those segments."""
         self.epochs: list[tuple[int, int]] = []
         """(epoch, its first position here), both rising."""
         self._epoch = -1
@@ -78,21 +87,47 @@ class Positions:
             self.memberships.pop()
 
     def forget_before(self, place: int) -> bool:
-        """Drop the entries before a location, and return whether there were any. Locations rise with positions.
+        """Drop the entries before the start of a segment, and return whether there were any.
 
-        This allocates a new array, so concurrent readers can keep using the old one.
+        Locations rise with positions. This allocates a new array, so concurrent readers can keep using the old one.
         """
-        count = bisect_left(self.locations, place)
-        if count == 0:
+        self.spill_before(place)
+        starts, segments = self.spilled
+        if (count := bisect_left(segments, segment_and_offset(place)[0])) == 0:
             return False
-        self.first += count
+        self.first = starts[count] if count < len(starts) else self.located
+        self.spilled = starts[count:], segments[count:]
         self.epochs = self.epochs_from(self.first)
-        self.locations = self.locations[count:]
-        if not self.locations:
+        if self.first == self.next:
             self._epoch = -1
         while len(self.memberships) > 1 and self.memberships[1][0] < self.first:
             del self.memberships[0]
         return True
+
+    def spill_before(self, place: int) -> None:
+        """Keep only the segments of the entries before the start of a segment."""
+        locations, (starts, segments), at = self.locations, self.spilled, 0
+        while at < len(locations) and locations[at] < place:
+            segment, _ = segment_and_offset(locations[at])
+            starts.append(self.located + at)
+            segments.append(segment)
+            at = bisect_left(locations, location(segment + 1, 0))
+        if at:
+            self.located, self.locations = self.located + at, locations[at:]
+
+    def spilled_run(self, position: int) -> tuple[int, int]:
+        """Return the segment of a spilled position, and the position after the last one that it holds."""
+        starts, segments = self.spilled
+        at = bisect_right(starts, position)
+        return segments[at - 1], starts[at] if at < len(starts) else self.located
+
+    def segment_of(self, position: int) -> int | None:
+        """Return the oldest segment with an entry at or after `position`, or None if there is none."""
+        if (position := max(position, self.first)) >= self.next:
+            return None
+        if position < self.located:
+            return self.spilled_run(position)[0]
+        return segment_and_offset(self.locations[position - self.located])[0]
 
     def epochs_from(self, position: int) -> list[tuple[int, int]]:
         """The spans of the epochs of `position` and all after it, the first one cut to begin there."""
@@ -124,14 +159,18 @@ class Positions:
 
     def _cut(self, position: int) -> None:
         """Make `position` the next one."""
-        if not self.locations or position < self.first:
+        if self.first == self.next or position < self.first:
             # The first record of a partition whose older segments were trimmed, or a tail that replaces all we have.
             self.restart(position)
         elif position > self.next:
             raise UnexpectedRecord(f"position {position} follows {self.last}")
         else:
             self._void_memberships(position)
-            del self.locations[position - self.first :]
+            if position < self.located:
+                starts, segments = self.spilled
+                kept = bisect_left(starts, position)
+                self.spilled, self.located = (starts[:kept], segments[:kept]), position
+            del self.locations[position - self.located :]
             while self.epochs and self.epochs[-1][1] >= position:
                 self.epochs.pop()
 
@@ -174,6 +213,11 @@ class LogIndex:
         parts += [replica.checkpoint(partition) for partition, replica in sorted(self.replicas.items())]
         return b"".join(parts)
 
+    def spill(self, current: int) -> None:
+        """Drop the locations that are too old to stay in memory while the segment `current` is written."""
+        for replica in self.replicas.values() if current > INDEXED_SEGMENTS else ():
+            replica.positions.spill_before(location(current - INDEXED_SEGMENTS, 0))
+
     def put_entries(self, partition: int, entries: Sequence[Entry], place: int) -> int:
         """Index entries whose records lie one after another from location `place` on. Returns where they end."""
         positions = self._replica(partition).positions
@@ -183,7 +227,7 @@ class LogIndex:
             place += HEADER_BYTES + len(entry.payload)
             if entry.kind == MEMBERSHIP:
                 positions.put_membership(entry.position, entry.payload)
-        assert positions.next == positions.first + len(positions.locations), "each position has one location"
+        assert positions.next == positions.located + len(positions.locations), "each position has one location"
         return place
 
     def put_record(self, record_type: int, partition: int, a: int, b: int, payload: bytes) -> None:
@@ -216,13 +260,13 @@ class LogIndex:
         else:
             raise UnexpectedRecord(f"record type {record_type} is not known to this version")
 
-    def replay(self, body: bytes, start: int, end: int, segment: int) -> None:
-        """Index the records between two offsets of a segment's bytes.
+    def replay(self, body: bytes, start: int, end: int, segment: int, offset: int = 0) -> None:
+        """Index the records between two offsets of `body`, which holds a segment's bytes from `offset` on.
 
         Raises UnexpectedRecord, or struct.error for a truncated record. Later records are not indexed.
         """
         unpack_from, entry, header_bytes = records.HEADER.unpack_from, records.ENTRY, HEADER_BYTES
-        base = location(segment, 0)
+        base = location(segment, offset)
         partition, put = -1, None
         while start < end:
             length, record_type, kind, _, owner, a, b = unpack_from(body, start)

@@ -89,7 +89,7 @@ class NodeLog:
             partition: _Opened(replica.replica, replica.positions.last, replica.snapshot_position, replica.hard_state)
             for partition, replica in found.index.replicas.items()
         }
-        self._forgetting = threading.Lock()
+        self._indexing = threading.Lock()
         self._appended: dict[int, int] = {}
         self._batches_taken = self._batches_indexed = 0
 
@@ -235,7 +235,15 @@ class NodeLog:
         blocks = self._files.frames[segment]
         assert blocks[-1] < offset // BLOCK, "a frame follows the previous one"
         blocks.append(offset // BLOCK)
-        place = location(segment, offset + FRAME_HEADER_BYTES)
+        with self._indexing:
+            if len(blocks) == 2:  # the segment is new
+                self._index.spill(segment)
+            self._put(batch, location(segment, offset + FRAME_HEADER_BYTES))
+        if not self._waiting and batch.number == self._batches_taken and len(last := batch.puts[-1]) == 2:
+            assert self.last_position(last[0]) == self._opened[last[0]].last, "the index ends where the appends did"
+
+    def _put(self, batch: Batch, place: int) -> None:
+        """Index a batch whose first record is at this location."""
         for chunk, put in zip(batch.chunks, batch.puts, strict=True):
             if len(put) == 2:
                 partition, entries = put
@@ -247,8 +255,6 @@ class NodeLog:
                 if put[0] == records.PARTITION_DROPPED:
                     self._appended.pop(put[1], None)
             place += len(chunk)
-        if not self._waiting and batch.number == self._batches_taken and len(last := batch.puts[-1]) == 2:
-            assert self.last_position(last[0]) == self._opened[last[0]].last, "the index ends where the appends did"
 
     # Reading.
 
@@ -266,17 +272,13 @@ class NodeLog:
         Raises LogTrimmed if the position was trimmed or the partition is absent by the time of the read, LogCorrupt on
         a checksum mismatch, and LogUnreadable on a disk error.
         """
-        replica = self._index.replicas.get(partition)
-        if replica is None:
-            raise LogTrimmed(f"nothing of partition {partition} is here")
-        positions = replica.positions
-        with self._forgetting:
-            first, locations = positions.first, positions.locations
-        if first_position < first:
-            raise LogTrimmed(f"partition {partition} begins at {first}, not {first_position}")
         entries: list[Entry] = []
-        room, at = bytes_max, first_position - first
-        while at < len(locations):
+        room, locations, at = bytes_max, array("Q"), 0
+        while True:
+            if at >= len(locations):
+                locations, at = self._locations(partition, first_position + len(entries))
+                if at >= len(locations):
+                    return tuple(entries)
             segment, offset = segment_and_offset(locations[at])
             start, body = self._files.read(segment, offset)
             while True:
@@ -286,12 +288,28 @@ class NodeLog:
                 entries.append(entry)
                 room -= len(entry.payload) + HEADER_BYTES
                 at += 1
-                if at >= len(locations) or room <= 0:
+                if room <= 0:
                     return tuple(entries)
+                if at >= len(locations):
+                    break
                 next_segment, offset = segment_and_offset(locations[at])
                 if next_segment != segment or not start <= offset < start + len(body):
                     break
-        return tuple(entries)
+
+    def _locations(self, partition: int, position: int) -> tuple[array[int], int]:
+        """Return consecutive locations of a partition, and the place of `position` among them. Raises as `read`."""
+        replica = self._index.replicas.get(partition)
+        if replica is None:
+            raise LogTrimmed(f"nothing of partition {partition} is here")
+        positions = replica.positions
+        with self._indexing:
+            if position < positions.first:
+                raise LogTrimmed(f"partition {partition} begins at {positions.first}, not {position}")
+            if position >= positions.located:
+                return positions.locations, position - positions.located
+            segment, end = positions.spilled_run(position)
+        there = self._files.index_of(segment).replicas[partition].positions
+        return there.locations[position - there.first : end - there.first], 0
 
     def check(self, segment: int, number: int, bytes_max: int) -> tuple[int, int]:
         """Verify a full segment from the given batch on, up to about the given number of bytes. Blocks.
@@ -328,9 +346,7 @@ class NodeLog:
 
     def segment_needed(self, partition: int, position: int) -> int | None:
         """The oldest segment with an entry at or after `position`; None if there is none. Raises KeyError likewise."""
-        positions = self._index.replicas[partition].positions
-        at = max(position - positions.first, 0)
-        return segment_and_offset(positions.locations[at])[0] if at < len(positions.locations) else None
+        return self._index.replicas[partition].positions.segment_of(position)
 
     def partitions(self) -> list[int]:
         """Every partition that the log knows here."""
@@ -344,7 +360,7 @@ class NodeLog:
         """
         segment = min(segment, self._files.segment)
         trimmed: dict[int, int] = {}
-        with self._forgetting:
+        with self._indexing:
             self._files.oldest = max(self._files.oldest, segment)
             for partition, replica in self._index.replicas.items():
                 if replica.positions.forget_before(location(segment, 0)):

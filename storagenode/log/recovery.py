@@ -74,6 +74,7 @@ def scan(segments: Segments, *, machine_crashed: bool) -> Scan:
     for number in numbers:
         if found.segment and number != found.segment + 1:
             raise LogCorrupt(found.segment + 1, 0, "the file is missing")
+        found.index.spill(found.segment)
         if number != numbers[-1] and not machine_crashed and _scan_summary(segments, number, found):
             continue
         data = _read(segments, number)

@@ -70,7 +70,7 @@ def take_in_summary(data: bytes, segment: int, index: LogIndex) -> tuple[array[i
 def _encode_partition(partition: int, replica: LocalReplica, segment: int) -> list[bytes]:
     positions = replica.positions
     at = bisect_left(positions.locations, location(segment, 0))
-    first_here = positions.first + at
+    first_here = positions.located + at
     spans = positions.epochs_from(first_here)
     header = _PARTITION.pack(
         partition,
@@ -106,7 +106,7 @@ def _decode_partition(data: bytes, offset: int, index: LogIndex) -> tuple[int, L
     offset += 8 * count
     before = index.replicas.get(partition)
     positions = before.positions if before is not None and before.replica == replica_id else Positions()
-    if first_here == first or not positions.locations:
+    if first_here == first or positions.first == positions.next:
         positions.restart(first_here)
     positions.replace(first_here, locations, [(epoch, position) for epoch, position in spans])
     positions.memberships = memberships

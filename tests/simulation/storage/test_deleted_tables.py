@@ -40,6 +40,7 @@ BOUNDED = {
     *("Consumption._minutes", "_Generation.buckets"),  # by their age
     *("Segments._files", "Segments.numbers", "Segments._sizes", "SegmentAges._since", "FrameFiles.frames"),
     *("Positions.epochs", "Positions.locations", "Log._epochs", "Log._starts"),  # both lines: by the log
+    "Positions.spilled",  # by the log
     "LmdbEnvironment._copies",  # one for each store
     *("Routes._leaders", "Routes._epochs"),  # by twice the live partitions
 }
