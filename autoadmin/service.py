@@ -33,7 +33,7 @@ from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.node_sessions import NodeSessions
 from trizone.autoadmin.node_witness import NodeWitness
 from trizone.autoadmin.periodic import capacity_tasks, run_periodically
-from trizone.autoadmin.plans.situation import Rules
+from trizone.autoadmin.plans.situation import SMALL_SHARE, Rules
 from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.table_keys import TableKeyControl
@@ -81,7 +81,7 @@ class AutoAdmin:
         self._settings = settings
         self._transport = transport
         self._random = random or SystemRandom()
-        rules = Rules(settings.replace_after, settings.rebuilds_at_once, settings.leaders)
+        rules = Rules(settings.replace_after, settings.rebuilds_at_once, settings.leaders, SMALL_SHARE)
         self._control = Control(settings.cluster_id, clock, rules, settings.index_activation_delay)
         self._member = AdminMember(settings, store, transport, executor, clock, self._random, self._control)
         self._gathering = Gathering(self._member, self._control)

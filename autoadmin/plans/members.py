@@ -10,7 +10,7 @@ until three others vote without it. A partition that an operator's order left wi
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from heapq import merge
 
@@ -32,9 +32,11 @@ URGENCY = (MembershipChange.REPLACE, MembershipChange.DRAIN, MembershipChange.ZO
 class Budget:
     """How many more changes may start in the cluster, and the replicas just assigned to each node."""
 
-    rebuilds: int
+    rebuilds: float
     stand_ins: int
     planned: Counter[int]
+    share_of: Callable[[int], float]
+    """How much of `rebuilds` a partition takes."""
     vacancies: int = 0
     """Partitions that lack a voter, and so will need a rebuild."""
 
@@ -49,11 +51,12 @@ class Budget:
         ]
         stand_ins = sum(_is_stand_in(situation, partition) for partition in under_way)
         allowed = situation.rules.rebuilds_at_once
-        rebuilds = allowed - (len(under_way) - stand_ins)
+        share_of = situation.rebuild_share
+        rebuilds = allowed - sum(share_of(each.id) for each in under_way if not _is_stand_in(situation, each))
         vacancies = sum(
             len(each.wanted_voters) < VOTERS and not situation.is_frozen(each) for each in situation.unsteady
         )
-        return cls(rebuilds, allowed * STAND_INS_PER_REBUILD - stand_ins, Counter(), vacancies)
+        return cls(rebuilds, allowed * STAND_INS_PER_REBUILD - stand_ins, Counter(), share_of, vacancies)
 
     def take(self, step: AddReplica, full_on: int = 0) -> bool:
         """Reserve budget for the step, and return whether there was enough.
@@ -65,7 +68,7 @@ class Budget:
         if step.log_only:
             self.stand_ins -= 1
         else:
-            self.rebuilds -= 1
+            self.rebuilds -= self.share_of(step.partition)
         self.planned[full_on or step.node] += 1
         return True
 

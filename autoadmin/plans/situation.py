@@ -29,6 +29,9 @@ from trizone.cluster.catalog.topology import (
 )
 
 VOTERS = 3
+SMALL_BYTES = 1 << 20
+SMALL_SHARE = 1 / 32
+"""A partition of up to `SMALL_BYTES` spends its rebuild waiting for plans and reports, so many may share one turn."""
 
 Leaders: TypeAlias = Literal["spread", "gathered"]
 
@@ -40,6 +43,8 @@ class Rules:
     replace_after: float = 300.0
     rebuilds_at_once: int = 4
     leaders: Leaders = "spread"
+    small_share: float = 1.0
+    """How much of one rebuild a small partition counts as."""
 
 
 @dataclass(frozen=True)
@@ -149,6 +154,11 @@ class Situation:
     def short_of_space(self) -> frozenset[int]:
         """Nodes that get no new replicas and no leaders until their disks have space."""
         return self.seen.short_of_space()
+
+    def rebuild_share(self, partition: int) -> float:
+        """Return how much of `rebuilds_at_once` the partition's rebuild takes."""
+        leader = self.leaders.get(partition)
+        return self.rules.small_share if leader is not None and leader.size <= SMALL_BYTES else 1.0
 
     def has_room(self, node: int, partition: Partition) -> bool:
         """Return whether the node has space for a new replica of the partition; True if the sizes are unknown.

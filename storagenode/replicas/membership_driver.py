@@ -54,11 +54,13 @@ class MembershipDriver:
             found = topology.epoch, topology.version, self._elections_won()
             if now < calm_until and seen == found:
                 continue
-            seen = found
+            seen, steps = found, self.steps
             led = [hosted for hosted in self._replicas if hosted.replica.role == "leader"]
             # A list, so that every partition is checked without short-circuiting.
             settled = [self.look(hosted) for hosted in led]
             calm_until = now + IDLE_CHECK_INTERVAL_S if all(settled) else 0.0
+            if self.steps > steps:  # the time went into steps, and each has a next one
+                continue
             if (rest := PAUSE_PER_SCAN_TIME * (self._clock.boottime() - now) - CHECK_INTERVAL_S) > 0:
                 await asyncio.sleep(min(rest, IDLE_CHECK_INTERVAL_S))
 

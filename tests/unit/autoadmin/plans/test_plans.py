@@ -155,6 +155,16 @@ def test_only_so_many_are_rebuilt_at_once() -> None:
     assert scene.members_steps(LOST) == []
 
 
+def test_small_partitions_share_the_turn_of_one_rebuild():
+    scene, rules = Scene(nodes(2), 40), replace(RULES, small_share=1 / 4)
+    scene.lose(1)
+    steps = scene.members_steps(LOST, rules)
+    assert len(steps) == 4 * RULES.rebuilds_at_once
+    scene.perform(*steps)
+    scene.report([2, 3, 4, 5, 6], LOST)
+    assert scene.members_steps(LOST, rules) == []
+
+
 def test_zones_are_shared_only_when_one_has_no_node_left() -> None:
     scene = Scene([*nodes(1), NodePlace(9, "c2", "us-east-1", "c", "127.0.0.1:9")], 1)
     partition = scene.partition()
