@@ -41,7 +41,7 @@ class StorageNodeMetrics(Collector):
             "writes_waiting", "Writes proposed and not committed.", sum(len(hosted.answers) for hosted in replicas)
         )
         yield _gauge("log_size_bytes", "Bytes that the log takes on the disk.", node.log.size)
-        yield _gauge("log_size_bytes_max", "The bound on that.", node.settings.log_bytes_max)
+        yield _gauge("log_size_bytes_max", "The bound on that.", node.space.log_bound)
         yield _gauge("log_oldest_segment", "The first segment that is kept.", node.log.oldest_segment)
         yield _gauge(
             "replicas_without_state",

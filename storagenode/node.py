@@ -326,7 +326,7 @@ class StorageNode:
     def _build_background(self, parts: NodeParts) -> None:
         settings, clock, topology, is_busy = self.settings, self.clock, parts.topology, self.load.is_busy
         self.calls = RequestExecutor(self.transport, PushedCatalog(topology), clock, settings.cluster_id)
-        self.snapshots = Snapshots(parts, is_busy)
+        self.snapshots = Snapshots(parts, is_busy, lambda: self.requests)
         self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, lambda: self.requests)
         self.feeds = Feeds(parts, self.calls, self.report_soon, is_busy, self._lacks_space)
         self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)

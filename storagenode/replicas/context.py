@@ -58,7 +58,7 @@ class ReplicaContext:
 
         Reads, deletes and repairs go on, the rest is refused.
         """
-        return self.space.short or self.flusher.short_of_space or self.log.size > self.settings.log_bytes_max
+        return self.space.short or self.flusher.short_of_space or self.log.size > self.space.log_bound
 
     def cipher(self, keys: TableKeys) -> TableCipher | None:
         """As `NodeKeys.cipher`. A replica asks as soon as it knows of keys, before its store has an encrypted row."""

@@ -59,7 +59,7 @@ class Pressure:
         return bool(
             self._space.short
             or self._flusher.short_of_space
-            or self._log.size > self._settings.log_bytes_max
+            or self._log.size > self._space.log_bound
             or self._peers.short_nodes
         )
 
@@ -71,7 +71,7 @@ class Pressure:
             return Refusal(reason=Refusal.DISK_FULL)
         if self._space.short or self._flusher.short_of_space or hosted.out_of_space:
             return hosted.not_serving() if self._successors(hosted) else Refusal(reason=Refusal.DISK_FULL)
-        if self._log.size > self._settings.log_bytes_max:
+        if self._log.size > self._space.log_bound:
             return Refusal(reason=Refusal.DISK_FULL, detail=LOG_TOO_LARGE)
         return None
 

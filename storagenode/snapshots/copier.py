@@ -17,6 +17,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from trizone.cluster.features import Feature
 from trizone.cluster.runtime.pace import Pace
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -58,6 +59,7 @@ class SnapshotCopier:
         self._folder = parts.folder
         self._stores = parts.stores
         self._executor = parts.executor
+        self._topology = parts.topology
         self.space = parts.space
         self.pace = pace
         self.bulk = asyncio.Lock()
@@ -72,8 +74,16 @@ class SnapshotCopier:
         """Return the bytes that the partition has logged since its last snapshot, or since the node started."""
         return self._log.appended_bytes(partition) - self._log_bytes_at_snapshot.get(partition, 0)
 
-    async def take(self, hosted: HostedReplica) -> bool:
-        """Take a snapshot of the replica, and then compact its store if that is mostly empty.
+    def bytes_behind(self, hosted: HostedReplica, position: int) -> int:
+        """Estimate the work of applying a replica's log from its snapshot at `position` on, in bytes."""
+        applied = hosted.partition.applied.position
+        if (entries := applied - position) <= 0:
+            return 0
+        share = hosted.store.space().live * entries // applied  # also known after a restart
+        return max(self.logged_since(hosted.partition_id), share)
+
+    async def take(self, hosted: HostedReplica, compacts: Callable[[Snapshot], bool] = lambda _: False) -> bool:
+        """Take a snapshot of the replica, and then compact its store if that is mostly empty or `compacts` says so.
 
         Returns False after a lack of space or an error, and True otherwise, also if the replica has nothing to copy.
         Raises StoreBroken if the store cannot be synced.
@@ -87,7 +97,9 @@ class SnapshotCopier:
             await self._sync(hosted)
             try:
                 snapshot = await self._take(hosted)
-                if snapshot is not None and not hosted.locked and is_wasteful(hosted.store) and self._has_space(hosted):
+                if snapshot is None or hosted.locked:
+                    return True
+                if (is_wasteful(hosted.store) or compacts(snapshot)) and self._has_space(hosted):
                     await self._compact(hosted, snapshot)
             except SnapshotCorrupt as error:
                 _log.error("a snapshot that was just taken: %s", error)
@@ -113,7 +125,9 @@ class SnapshotCopier:
         log_bytes = self._log.appended_bytes(partition)
         if not has_state(hosted):
             return None
-        copy = hosted.store.copy()
+        # Only the paged form keeps the intact rows of a store whose order is damaged.
+        packed = self._topology().enabled(Feature.PACKED_SNAPSHOTS) and not hosted.health.is_damaged
+        copy = hosted.store.copy(packed=packed)
         rank = copy.applied.position, hosted.store.encrypted
         try:
             # An existing snapshot of the same state is reused. An empty store needs none.
@@ -151,13 +165,19 @@ class SnapshotCopier:
         partition, replica = hosted.partition_id, hosted.replica.replica
         writer = await self._executor.run(partial(self._folder.begin, partition, replica, applied.position, encrypted))
         try:
-            while size := await self._executor.run(partial(_copy_chunk, copy, writer)):
-                await self.pace.take(size)
+            try:
+                while size := await self._executor.run(partial(_copy_chunk, copy, writer)):
+                    await self.pace.take(size)
+            except StoreBroken:
+                await self._verify_source(hosted)  # starts the repair, if damage is the cause
+                raise
             await self._verify_source(hosted)
             manifest = Manifest(
                 partition, replica, applied.position, applied.epoch, membership.version, membership.encode(), 0, ()
             )
-            return await self._executor.run(partial(writer.finish, replace(manifest, encrypted=encrypted)))
+            return await self._executor.run(
+                partial(writer.finish, replace(manifest, encrypted=encrypted, row_bytes=copy.row_bytes))
+            )
         except (OSError, StoreError):
             with contextlib.suppress(OSError):
                 await self._executor.run(writer.abort)
@@ -253,15 +273,14 @@ class SnapshotCopier:
         if await self._catch_up(hosted, store) and not hosted.unverified_copies:
             before = hosted.store.space().file
             try:
-                restoration.place(hosted.store)
+                restoration.swap(hosted.store)
             except OSError:
                 restoration.discard()
                 raise
             self.compacted += 1
             after = hosted.store.space().file
             _log.info("partition %d: a file of %d bytes became one of %d", hosted.partition_id, before, after)
-        else:
-            await self._executor.run(restoration.discard)
+        await self._executor.run(restoration.discard)  # freeing a large file takes seconds
 
     async def _catch_up(self, hosted: HostedReplica, store: Store) -> bool:
         """Replay the log into `store` up to the replica's applied position. Return whether it got there."""

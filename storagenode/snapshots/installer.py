@@ -71,6 +71,7 @@ class Installer:
     """Runs a node's snapshot fetches: one per partition, and at most `FETCHES_MAX` at a time."""
 
     def __init__(self, parts: NodeParts, copier: SnapshotCopier) -> None:
+        self._clock = parts.clock
         self._transport = parts.transport
         self._tasks = parts.tasks
         self._peers = parts.peers
@@ -207,12 +208,14 @@ class Installer:
         empty_calls = 0
         try:
             while self._source_of(hosted) is not None:
+                asked_at = self._clock.boottime()
                 reply = await self._request_chunk(hosted, incoming, 0 if incoming is None else incoming.writer.chunks)
                 if reply is None or reply.state != _Reply.CHUNK:
                     empty_calls = 0 if reply is not None and reply.state == _Reply.PACED else empty_calls + 1
                     if self._should_give_up(hosted, reply, empty_calls):
                         break
-                    await asyncio.sleep(POLL_INTERVAL_S)
+                    is_preparing = reply is not None and reply.state == _Reply.PREPARING  # the source has waited
+                    await asyncio.sleep(POLL_INTERVAL_S - (self._clock.boottime() - asked_at if is_preparing else 0))
                     continue
                 empty_calls = 0
                 if reply.manifest:  # the first chunk, or the source has switched to another snapshot
@@ -316,7 +319,7 @@ class Installer:
             return False
         self._reserved.pop(hosted, None)
         own = self._folder.all(hosted.partition_id, hosted.replica.replica) if hosted.health.snapshot_is_useless else []
-        space, needed = self._copier.space, 2 * manifest.size  # the snapshot, and the store that is made from it
+        space, needed = self._copier.space, manifest.size + manifest.store_bytes
         total = needed + sum(self._reserved.values())
         # Useless snapshots that are not older than the download always go, and the others only to free space.
         obsolete = [old for old in own if old.position >= manifest.position] if space.request(total) else own
@@ -327,7 +330,7 @@ class Installer:
         if obsolete and not hosted.health.is_damaged:  # a repair finished meanwhile, so the old snapshots may remain
             return False
         if not fits:
-            raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
+            raise OSError(errno.ENOSPC, f"no space for its {manifest.size} bytes and their store")
         return True
 
     def _least_position(self, hosted: HostedReplica) -> int:
@@ -347,6 +350,8 @@ class Installer:
             return
         await self._executor.run(partial(incoming.writer.write, reply.data))
         self.fetched_bytes += len(reply.data)
+        if reply.busy:
+            self._copier.pace.hear_of_load()
         delay = self._copier.pace.charge(len(reply.data))
         while delay > KEEP_ALIVE_INTERVAL_S:
             await asyncio.sleep(KEEP_ALIVE_INTERVAL_S)

@@ -8,28 +8,40 @@ compacts and syncs stores, and lets leaders poll the followers that are waiting 
 from __future__ import annotations
 
 import asyncio
+from collections import deque
+from math import inf
 from typing import Final
 
-from trizone.dynamo.backoff import Backoff
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state, is_wasteful
+from trizone.storagenode.snapshots.compactor import Compactor
+from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
-from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, log_outgrew_store, pinning
+from trizone.storagenode.snapshots.trimming import (
+    KEEP_FOR_ALL,
+    Pin,
+    log_outgrew_store,
+    pinning,
+    snapshot_cost,
+    worth_releasing,
+)
 
 CHECK_INTERVAL_S: Final = 0.2
 IDLE_CHECKS: Final = 25
 """While the log gains no segment and no snapshot is requested, only one check in this many examines the replicas."""
 INSTALL_POLL_INTERVAL_S: Final = 1.0
-"""How often followers that needed a snapshot are asked whether they have it."""
+"""How often followers that needed a snapshot are asked whether they have it. While any is, at every check."""
 RETRY_INTERVAL_S: Final = 30.0
 """Retry interval after a failed snapshot, such as on a full disk."""
 URGENT_RETRY_INTERVAL_S: Final = 2.0
 """The retry interval if the snapshot was requested, or if the log is nearly full."""
-COMPACT_INTERVAL_S: Final = 10.0
-"""How often to search for stores that deletes have left mostly empty. Deletes log too little to cause a snapshot."""
-COMPACT_RETRY_INTERVAL_MAX_S: Final = 3600.0
-"""The pause after a failed compaction begins at `RETRY_INTERVAL_S`, and doubles up to this."""
+BATCH_S: Final = 1.0
+"""Small snapshots follow each other for this long without a pass over all replicas, which costs more than one."""
+REST_S: Final = 10.0
+"""A replica rests once its log has not grown for this long."""
+SNAPSHOT_START_BYTES: Final = 4 << 20
+"""An empty follower begins with a snapshot if the store is larger than this. Rows load far faster than entries."""
 
 
 class SnapshotKeeper:
@@ -49,20 +61,34 @@ class SnapshotKeeper:
         self._retry_at: dict[int, float] = parts.replicas.notes()  # by partition, after a failed snapshot
         self._seen_segment = 0  # the log's current segment when the replicas were last examined
         self._polled_at = float("-inf")
-        self._compact_at = 0.0  # when to search for mostly empty stores again
-        self._checked_at: dict[HostedReplica, int] = {}  # the applied position at which it needed no compaction
-        self._compact_retries: dict[HostedReplica, tuple[float, Backoff]] = {}  # with the time of the next try
+        self._is_rebuilding_peer = False  # whether a follower waited for a snapshot at the last poll
+        self._compactor = Compactor(parts, copier, lambda hosted: self._rests(hosted) and not self._is_rebuilding_peer)
+        self._grown_at: dict[int, tuple[int, float]] = parts.replicas.notes()  # its last position, and since when
+        self._was_asked = asyncio.Event()
+        self._taken = asyncio.Event()
 
     def want(self, hosted: HostedReplica) -> None:
-        """Request a newer snapshot of this replica, as when a follower needs one. The next check takes it."""
-        if not hosted.dropped:
+        """Request a newer snapshot of this replica, as when a follower needs one. It is the next one to be taken."""
+        if not hosted.dropped and hosted.partition_id not in self._wanted:
             self._wanted[hosted.partition_id] = None
+            self._was_asked.set()
+
+    def is_wanted(self, hosted: HostedReplica) -> bool:
+        """Return whether a requested snapshot has yet to be taken or to fail."""
+        return hosted.partition_id in self._wanted
+
+    async def wait_for(self, hosted: HostedReplica, timeout_s: float) -> None:
+        """Wait until the replica's requested snapshot is taken or has failed, or the time is up."""
+        end = self._clock.boottime() + timeout_s
+        while self.is_wanted(hosted) and await wait_at_most(self._taken, end - self._clock.boottime()):
+            pass
 
     async def run(self) -> None:
         """Take snapshots and trim the log until cancelled. Raises StoreBroken if a store cannot be synced."""
         checks = 0
         while True:
-            await asyncio.sleep(CHECK_INTERVAL_S)
+            await wait_at_most(self._was_asked, CHECK_INTERVAL_S)
+            self._was_asked.clear()
             self._poll_followers()
             checks += 1
             if self._wanted or self._log.current_segment != self._seen_segment or checks >= IDLE_CHECKS:
@@ -70,40 +96,66 @@ class SnapshotKeeper:
                 await self._maintain()
 
     async def _maintain(self) -> None:
-        """Take every snapshot that is due and trim the log. Then compact one store and sync one, if any needs it."""
+        """Take every snapshot that is due and trim the log. Then compact stores and sync one, if any needs it."""
         self._trimmer.refresh()
-        while (hosted := self._next_due()) is not None:
-            taken = await self._copier.take(hosted)
-            self._wanted.pop(hosted.partition_id, None)  # a follower that needs a newer one asks again
-            if not hosted.dropped and (not taken or self._lacks_snapshot(hosted)):
-                self._retry_at[hosted.partition_id] = self._clock.boottime() + RETRY_INTERVAL_S
+        self._observe()
+        paying = deque(self._paying())
+        while (hosted := self._next_due()) is not None or paying:
+            until = self._clock.boottime() + BATCH_S
+            await self._take(hosted or paying.popleft())
+            while paying and not (hosted or self._wanted) and self._clock.boottime() < until:
+                await self._take(paying.popleft())
             self._trimmer.trim()
-        await self._compact_one()
+            self._poll_followers()
+        segment = self._log.current_segment
+        await self._compactor.compact(until=lambda: self._was_asked.is_set() or self._log.current_segment > segment)
         await self._copier.sync_one_overdue(self._replicas)
 
-    async def _compact_one(self) -> None:
-        """Compact one mostly empty store by taking a snapshot, which replaces its file and its older snapshot."""
+    async def _take(self, hosted: HostedReplica) -> None:
+        taken = await self._copier.take(hosted)
+        self._wanted.pop(hosted.partition_id, None)  # a follower that needs a newer one asks again
+        self._taken.set()
+        self._taken = asyncio.Event()
+        if not hosted.dropped and (not taken or self._lacks_snapshot(hosted)):
+            self._retry_at[hosted.partition_id] = self._clock.boottime() + RETRY_INTERVAL_S
+
+    def _observe(self) -> None:
+        """Note whose logs have grown, and tell each replica whether it can start an empty follower by a snapshot."""
         now = self._clock.boottime()
-        if now < self._compact_at:
-            return
-        self._checked_at = {hosted: position for hosted, position in self._checked_at.items() if not hosted.dropped}
-        self._compact_retries = {hosted: each for hosted, each in self._compact_retries.items() if not hosted.dropped}
         for hosted in self._replicas:
-            position = hosted.partition.applied.position
-            if self._checked_at.get(hosted) == position or not _may_compact(hosted):
-                continue
-            retry_at, backoff = self._compact_retries.get(
-                hosted, (now, Backoff(RETRY_INTERVAL_S, COMPACT_RETRY_INTERVAL_MAX_S))
-            )
-            if not is_wasteful(hosted.store):
-                self._checked_at[hosted] = position
-                self._compact_retries.pop(hosted, None)
-            elif retry_at <= now:
-                await self._copier.take(hosted)
-                if _may_compact(hosted) and is_wasteful(hosted.store):
-                    self._compact_retries[hosted] = self._clock.boottime() + backoff.next(), backoff
-                return
-        self._compact_at = now + COMPACT_INTERVAL_S
+            partition, position = hosted.partition_id, hosted.replica.last_position
+            if self._grown_at.get(partition, (-1, now))[0] != position:
+                self._grown_at[partition] = position, now
+            live = hosted.store.space().live if self._is_sound(hosted, now) else 0
+            hosted.replica.sending.starts_with_snapshot = SNAPSHOT_START_BYTES < live < self._space.free // 2
+
+    def _rests(self, hosted: HostedReplica) -> bool:
+        position, since = self._grown_at.get(hosted.partition_id, (-1, 0.0))
+        return position == hosted.replica.last_position and self._clock.boottime() - since >= REST_S
+
+    def _is_sound(self, hosted: HostedReplica, now: float) -> bool:
+        """Return whether the replica can take a verified snapshot, and has not just failed to."""
+        is_verifiable = has_state(hosted) and not hosted.locked and not hosted.health.is_damaged
+        return is_verifiable and self._retry_at.get(hosted.partition_id, now) <= now
+
+    def _paying(self) -> list[HostedReplica]:
+        """Return the replicas whose snapshots together free more log than they cost."""
+        now, log, end = self._clock.boottime(), self._log, self._trimmer.oldest_recent()
+        pins: list[tuple[Pin, HostedReplica]] = []
+        for hosted in self._replicas if log.oldest_segment < end else ():
+            covered = log.snapshot_position(hosted.partition_id)
+            if (segment := log.segment_needed(hosted.partition_id, covered + 1)) is not None and segment < end:
+                cost = inf
+                if self._is_sound(hosted, now) and hosted.partition.applied.position > covered:
+                    cost = snapshot_cost(hosted.store.space().live, rests=self._rests(hosted))
+                pins.append((Pin(segment, cost), hosted))
+        pins.sort(key=lambda each: each[0])
+        settings = self._settings
+        count = worth_releasing([pin for pin, _ in pins], end, settings.log_segment_bytes, settings.snapshot_log_bytes)
+        paying = [hosted for _, hosted in pins[:count]]
+        if self._space.short and not self._space.request(sum(each.store.space().live for each in paying)):
+            return []  # a segment goes only when all of its replicas have a snapshot
+        return paying
 
     def _next_due(self) -> HostedReplica | None:
         """Return the next replica that should take a snapshot, if any.
@@ -149,19 +201,14 @@ class SnapshotKeeper:
     def _poll_followers(self) -> None:
         """Let leaders probe the followers that needed a snapshot, and notify log replicas of how far they may trim."""
         now = self._clock.boottime()
-        if now - self._polled_at < INSTALL_POLL_INTERVAL_S:
+        if now - self._polled_at < (CHECK_INTERVAL_S / 2 if self._is_rebuilding_peer else INSTALL_POLL_INTERVAL_S):
             return
-        self._polled_at = now
+        self._polled_at, self._is_rebuilding_peer = now, False
         for hosted in self._replicas:
             if not hosted.replica.sending.has_waiting_peers:
                 continue
             if hosted.replica.sending.installing_peers:
+                self._is_rebuilding_peer = True
                 hosted.perform(hosted.replica.sending.probe_installing())
             if hosted.replica.membership.has_log_only:
                 hosted.perform(hosted.replica.sending.send_trim_position(now))
-
-
-def _may_compact(hosted: HostedReplica) -> bool:
-    """Return whether the store may be compacted now. A split or a repair writes a new file anyway."""
-    is_splitting = hosted.partition.observers or hosted.partition.split is not None
-    return has_state(hosted) and not is_splitting and not hosted.health.is_damaged and not hosted.locked

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 
 from trizone.cluster.runtime.pace import LoadDetector, Pace
+from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import Installer
@@ -15,15 +16,20 @@ from trizone.storagenode.snapshots.trimmer import LogTrimmer
 
 
 class Snapshots:
-    """Copying slows down while the log is written or `is_busy`. The node runs `loops`."""
+    """Copying slows down while the log is written, `requests` rises, or `is_busy`. The node runs `loops`."""
 
-    def __init__(self, parts: NodeParts, is_busy: Callable[[], bool]) -> None:
+    def __init__(self, parts: NodeParts, is_busy: Callable[[], bool], requests: Callable[[], int] = lambda: 0) -> None:
         self.trimmer = LogTrimmer(parts)
-        rate, writing = (
-            parts.settings.snapshot_bytes_per_second,
-            LoadDetector(parts.clock, lambda: parts.flusher.flushes),
+        rate = parts.settings.snapshot_bytes_per_second
+        writing, serving = LoadDetector(parts.clock, lambda: parts.flusher.flushes), LoadDetector(parts.clock, requests)
+        pace = Pace(
+            rate,
+            parts.clock,
+            asyncio.sleep,
+            self.trimmer.is_urgent,
+            lambda: writing() or serving() or is_busy(),
+            limits_idle=rate != DEFAULT_SNAPSHOT_BYTES_PER_SECOND,
         )
-        pace = Pace(rate, parts.clock, asyncio.sleep, self.trimmer.is_urgent, lambda: writing() or is_busy())
         self.copier = SnapshotCopier(parts, pace)
         self.keeper = SnapshotKeeper(parts, self.copier, self.trimmer)
         self.source = SnapshotSource(parts, self.copier, self.trimmer, self.keeper)

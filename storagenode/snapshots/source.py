@@ -15,7 +15,7 @@ from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import replica_on
-from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.state.commands.indexes import encode_read
@@ -29,6 +29,11 @@ IDLE_FULL_SECONDS: Final = 10.0
 """The same while the log is so large that writes may soon be refused."""
 HOLD_SECONDS: Final = 1.0
 """The rate limit delays one reply this long at most, within the caller's timeout. The rest delays the next chunk."""
+PREPARE_SECONDS: Final = 0.5
+"""How long a call waits for a snapshot that is being taken."""
+STALE_SHARE: Final = 1 / 8
+"""A snapshot is renewed for a follower once the log after it exceeds this share of the store, and `STALE_BYTES`."""
+STALE_BYTES: Final = 4 << 20
 READ_ERRORS_MAX: Final = 10
 """Read errors in one transfer before its snapshot is deleted. Until the next one, a power loss costs the state."""
 
@@ -60,6 +65,7 @@ class SnapshotSource:
         self._executor = parts.executor
         self._sending: dict[int, _Sending] = {}
         self._paced_until: dict[int, float] = {}  # in boot time, by the node that fetches
+        self._renewed_at: dict[int, float] = parts.replicas.notes()  # when a follower last waited for a newer one
         self.sent_bytes = 0
 
     async def run(self) -> None:
@@ -77,7 +83,12 @@ class SnapshotSource:
         if hosted is None or not meant or hosted.health.is_damaged or _waits_for_state(hosted):
             return _Reply(state=_Reply.NONE).SerializeToString()
         reply = await self._answer(hosted, request)
+        if reply.state == _Reply.PREPARING:
+            await self._keeper.wait_for(hosted, PREPARE_SECONDS)
+            if not (self._keeper.is_wanted(hosted) or hosted.dropped) and self._newest(hosted, request) is not None:
+                reply = await self._answer(hosted, request)
         if reply.data:
+            reply.busy = self._copier.pace.is_busy()
             self.sent_bytes += len(reply.data)
             delay = self._copier.pace.charge(len(reply.data))
             if delay > HOLD_SECONDS:
@@ -88,7 +99,7 @@ class SnapshotSource:
     async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
         sending = self._sending.get(request.partition)
         if sending is None or sending.manifest != request.manifest:
-            sending = await self._begin(hosted, request.position, request.from_node)
+            sending = await self._begin(hosted, request)
             if sending is None:
                 if hosted.serving and hosted.held is None and request.position == hosted.next_position:
                     hosted.propose(encode_read({}))  # an idle partition would never reach that position
@@ -116,10 +127,34 @@ class SnapshotSource:
             return _Reply(state=_Reply.PREPARING)
         return _Reply(state=_Reply.CHUNK, manifest=sending.manifest if restarted else b"", chunk=chunk, data=data)
 
-    async def _begin(self, hosted: HostedReplica, position: int, node: int) -> _Sending | None:
-        """The newest snapshot, if it covers `position` and can be opened."""
-        newest: Snapshot | None = self._folder.newest(hosted.partition_id, hosted.replica.replica)
-        if newest is None or newest.position < position:
+    def _newest(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> Snapshot | None:
+        """Return the newest snapshot, if it covers the requested position."""
+        newest = self._folder.newest(hosted.partition_id, hosted.replica.replica)
+        return None if newest is None or newest.position < request.position else newest
+
+    def _awaits_newer(self, hosted: HostedReplica, snapshot: Snapshot) -> bool:
+        """Return whether a new snapshot reaches the follower sooner than this one and the log after it.
+
+        One attempt is made. Under load its result is stale too, and after a failure the old snapshot must do.
+        """
+        now, partition = self._clock.boottime(), hosted.partition_id
+        behind = self._copier.bytes_behind(hosted, snapshot.position)
+        if behind <= STALE_BYTES or behind <= STALE_SHARE * hosted.store.space().live or not has_state(hosted):
+            return False
+        if now - self._renewed_at.get(partition, -inf) < IDLE_SECONDS:
+            awaits = self._keeper.is_wanted(hosted)
+        else:
+            awaits = partition not in self._sending or self._sending[partition].reader.snapshot != snapshot
+        if awaits:
+            self._renewed_at[partition] = now
+        return awaits
+
+    async def _begin(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Sending | None:
+        """Open the newest snapshot for a transfer. Return None if the follower must wait for another one."""
+        newest, node = self._newest(hosted, request), request.from_node
+        if newest is None:
+            self._renewed_at[hosted.partition_id] = self._clock.boottime()
+        if newest is None or self._awaits_newer(hosted, newest):
             return None
         try:
             reader = await self._executor.run(partial(self._folder.read, newest))

@@ -9,11 +9,13 @@ stay for all followers and for live ones. A *log replica* votes and stores the l
 
 from __future__ import annotations
 
+import sys
 from typing import Final
 
+from trizone.cluster.settings import DEFAULT_LOG_BYTES_MAX
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, KEEP_FOR_LIVE, SegmentAges, first_needed
+from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, KEEP_FOR_LIVE, SegmentAges, adapted_bound, first_needed
 
 LIVE_TIMEOUT_S: Final = 5.0
 """A node that answered a beat (the heartbeat between two nodes) within this time is live."""
@@ -39,6 +41,7 @@ class LogTrimmer:
         """
         self.sending: dict[int, int] = {}
         """Partition → position of its snapshot that a follower is fetching."""
+        self._adapt_bound(sys.maxsize, 0)
 
     def pin(self, partition: int, position: int) -> None:
         """Keep the partition's entries after a snapshot that is being sent."""
@@ -51,8 +54,23 @@ class LogTrimmer:
     def refresh(self) -> None:
         """Record which segments are full and what log replicas no longer need, then trim."""
         self._ages.observe(self._log.oldest_segment, self._log.current_segment, self._clock.boottime())
+        if self._log.size > DEFAULT_LOG_BYTES_MAX // 4 or self._space.log_bound > DEFAULT_LOG_BYTES_MAX:
+            self._adapt_bound(self._space.log_bound, sum(hosted.store.space().live for hosted in self._replicas))
         self._release_log_replica_entries()
         self.trim()
+
+    def _adapt_bound(self, before: int, stored_bytes: int) -> None:
+        """Let the default bound follow the data. One that the operator has chosen is fixed."""
+        if (least := self._settings.log_bytes_max) == DEFAULT_LOG_BYTES_MAX:
+            free = self._space.free - self._settings.disk_reserve_bytes
+            self._space.log_bound = adapted_bound(
+                least, before, log_bytes=self._log.size, stored_bytes=stored_bytes, free_bytes=free
+            )
+
+    def oldest_recent(self) -> int:
+        """Return the oldest segment that may hold entries younger than `log_keep_seconds`."""
+        since = self._clock.boottime() - self._settings.log_keep_seconds
+        return self._ages.oldest_full_after(since, self._log.current_segment)
 
     def is_urgent(self) -> bool:
         """Return whether the log is so large that snapshots and trimming take priority."""
@@ -63,7 +81,7 @@ class LogTrimmer:
 
         A shortage thus stops keeping entries for dead followers, but does not by itself make `is_urgent` true.
         """
-        share = self._log.size / self._settings.log_bytes_max
+        share = self._log.size / self._space.log_bound
         return max(share, KEEP_FOR_LIVE) if self._space.short else share
 
     def trim(self) -> None:
@@ -80,10 +98,8 @@ class LogTrimmer:
         damaged segments: it lies just after the newest, unless a local replica needs an older one. It ignores age,
         followers and transfers. Without damage it is at most 1.
         """
-        log, now, fullness = self._log, self._clock.boottime(), self.fullness()
-        floor = log.current_segment
-        if fullness <= KEEP_FOR_LIVE:
-            floor = min(floor, self._ages.oldest_full_after(now - self._settings.log_keep_seconds, floor))
+        log, fullness = self._log, self.fullness()
+        floor = self.oldest_recent() if fullness <= KEEP_FOR_LIVE else log.current_segment
         replicas = {hosted.partition_id: hosted for hosted in self._replicas}
         damage_floor = self._damaged_segments.newest + 1
         # Says by node whether to keep the entries that its followers lack. None keeps them for no follower.

@@ -12,12 +12,16 @@ A segment may be trimmed when all its entries are:
   quarters of its bound.
 
 Followers do not know each other's progress, so only the first and last rules apply on them.
+
+A snapshot is taken when it frees more log than it costs. Each byte of the log pays for snapshots only once, so they add
+a constant to the bytes written for each byte put, whatever the size and number of the partitions. The log then stays
+about as large as the stores, and its bound grows with them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
 
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -26,6 +30,19 @@ KEEP_FOR_ALL: Final = 1 / 2
 """Up to this share of the log's bound (`log_bytes_max`), entries are kept for every follower that lacks them."""
 KEEP_FOR_LIVE: Final = 3 / 4
 """Up to this share they are kept for followers on live nodes, and above it for none."""
+BOUND_PER_STORED_BYTE: Final = 3
+"""Half of the bound, where snapshots are taken at any cost, is then well above the size at which they pay."""
+SNAPSHOT_OVERHEAD_BYTES: Final = 256 << 10
+"""What a snapshot's files and syncs cost, in bytes written."""
+RESTING_SHARE: Final = 1 / 8
+"""The share of its cost that the snapshot of a resting replica must free. It may well be that replica's last one."""
+
+
+class Pin(NamedTuple):
+    """The oldest segment that a replica needs for lack of a newer snapshot, and the cost of one; `inf`: it can't."""
+
+    segment: int
+    cost: float
 
 
 class SegmentAges:
@@ -75,6 +92,35 @@ def first_needed(
 def log_outgrew_store(hosted: HostedReplica, logged: int, min_bytes: int) -> bool:
     """Return whether the bytes `logged` since the last snapshot exceed both `min_bytes` and the size of the store."""
     return logged > min_bytes and hosted.partition.applied.position > 0 and logged > hosted.store.space().live
+
+
+def snapshot_cost(live_bytes: int, *, rests: bool) -> float:
+    """Return the bytes of log that the snapshot of a store must free."""
+    return (live_bytes + SNAPSHOT_OVERHEAD_BYTES) * (RESTING_SHARE if rests else 1)
+
+
+def worth_releasing(pins: Sequence[Pin], end: int, segment_bytes: int, min_bytes: int) -> int:
+    """Return how many of the sorted pins, from the first on, free at least their cost and `min_bytes` by snapshots.
+
+    Segments from `end` on cannot be trimmed yet. Those before the first pin do not count, even if a follower keeps
+    them, because they have paid for earlier snapshots.
+    """
+    count, cost = 0, 0.0
+    for number, pin in enumerate(pins, 1):
+        cost += pin.cost
+        until = min(pins[number].segment, end) if number < len(pins) else end
+        if (until - pins[count].segment) * segment_bytes >= max(cost, min_bytes):
+            count, cost = number, 0.0
+    return count
+
+
+def adapted_bound(least: int, before: int, *, log_bytes: int, stored_bytes: int, free_bytes: int) -> int:
+    """Return the log's bound for stores of this size, within the space that the log has or could get.
+
+    It falls from `before` only as the log does, so that deleting a large table does not stop writes.
+    """
+    wanted = min(BOUND_PER_STORED_BYTE * stored_bytes, log_bytes + free_bytes)
+    return max(least, wanted, min(before, log_bytes * 3 // 2))
 
 
 def pinning(replicas: list[HostedReplica], log: NodeLog) -> list[HostedReplica]:

@@ -35,6 +35,8 @@ class DiskSpace:
         self.short = False
         self.short_since = 0.0
         self.treat_as_full = False  # by an injected fault
+        self.log_bound = settings.log_bytes_max
+        """The log's size above which growing writes are refused. The log's trimmer adapts it to the data."""
         self.ballast = Ballast(disk, settings.data, node_ballast_bytes(settings.log_segment_bytes))
         self._settings = settings
         self._disk = disk

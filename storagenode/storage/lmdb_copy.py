@@ -1,24 +1,118 @@
-"""A compact copy of an LMDB environment, read in pieces."""
+"""A copy of an LMDB environment, read in pieces. It has one of two forms.
+
+The *paged* form is LMDB's own compact file, which begins with zeros. It keeps the free space inside each page, so it
+can be twice as large as its rows. The *packed* form holds only the rows, as they are stored and in order of key:
+
+    magic 4 | blocks | a block of no bytes
+    block: its bytes u32 | the bytes of its rows u32 | rows, as a MessagePack array of [key, value]
+
+Integers are little-endian. If the two sizes differ, the rows are raw DEFLATE, padded with zeros to half of their size,
+so that the bytes of a copy bound the memory and time that it takes to load. Only binary values are compressed: a store
+holds them in base64, and compressing all rows would slow every rebuild.
+
+Neither form has checksums; the snapshot's manifest does. Both ends handle whole blocks, so no Python code runs per row.
+"""
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Callable
+from itertools import islice
+from operator import lt
 from typing import Final
 
+import msgspec
+from isal import isal_zlib
+
+from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
 from trizone.storagenode.storage.piped import Piped
-from trizone.storagenode.storage.store import Applied, ReadInterrupted, StoreError
+from trizone.storagenode.storage.store import Applied, ReadInterrupted, StoreBroken, StoreError
 
 DATA_FILE: Final = "data.mdb"
 """LMDB's name for the one file of an environment."""
+PACKED_MAGIC: Final = b"TzR\x01"
+"""Ends in the version of the format."""
+BLOCK_ROWS: Final = 32
+"""Few enough that a block of the largest items takes little memory."""
+BUFFER_BYTES: Final = 256 << 10
+
+_SIZES: Final = struct.Struct("<II")
+_RAW_DEFLATE: Final = -15
+_BINARY: Final = b'{"B'
+"""How a value of the types B and BS begins."""
+_decode_block: Final = msgspec.msgpack.Decoder(list[Row]).decode
+
+
+def write_packed(reading: Transaction, descriptor: int) -> int:
+    """Write all rows of a transaction in the packed form, and return their bytes before compression.
+
+    Raises StoreBroken if they are out of order, and OSError.
+    """
+    cursor, last, row_bytes = reading.cursor(), b"", 0
+    with open(descriptor, "wb", buffering=BUFFER_BYTES, closefd=False) as out:
+        out.write(PACKED_MAGIC)
+        rows = iter(cursor)
+        while block := list(islice(rows, BLOCK_ROWS)):
+            keys, _ = zip(*block, strict=True)
+            if not all(map(lt, (last, *keys), keys)):
+                raise StoreBroken("a damaged page has rows out of order")
+            last, data = keys[-1], msgspec.msgpack.encode(block)
+            row_bytes += (size := len(data))
+            if _BINARY in block[0][1]:
+                data = min(data, isal_zlib.compress(data, 1, _RAW_DEFLATE).ljust(size // 2 + 1, b"\0"), key=len)
+            out.write(_SIZES.pack(len(data), size))
+            out.write(data)
+        out.write(_SIZES.pack(0, 0))
+    return row_bytes
+
+
+def _unpacked(block: memoryview, size: int) -> list[Row]:
+    """Return the rows of a block, which take `size` bytes. Raises StoreBroken."""
+    try:
+        if size == len(block):
+            return _decode_block(block)
+        return _decode_block(isal_zlib.decompressobj(_RAW_DEFLATE).decompress(block, 2 * len(block)))
+    except (msgspec.DecodeError, isal_zlib.error) as error:  # type: ignore[misc]  # its stub is wrong
+        raise StoreBroken(f"a copy has a block that holds no rows ({error})") from error
+
+
+class Unpacker:
+    """Reads the packed form from pieces of any size."""
+
+    def __init__(self) -> None:
+        self.is_complete = False
+        self._pending = bytearray()
+        self._skipped = len(PACKED_MAGIC)
+
+    def rows(self, data: bytes) -> list[Row]:
+        """Return the rows of the blocks that `data` completes. Raises StoreBroken."""
+        self._pending += data
+        rows: list[Row] = []
+        at = self._skipped
+        with memoryview(self._pending) as pending:
+            while not self.is_complete and (start := at + _SIZES.size) <= len(pending):
+                length, size = _SIZES.unpack_from(pending, at)
+                if start + length > len(pending):
+                    break
+                self.is_complete, at = not length, start + length
+                rows += _unpacked(pending[start:at], size) if length else ()
+        self._skipped = max(0, at - len(self._pending))
+        del self._pending[:at]
+        if self.is_complete and self._pending:
+            raise StoreBroken("a copy goes on after its end")
+        return rows
 
 
 class LmdbCopy:
-    """A running copy of an environment. `write` sends it to a descriptor; `translate` converts lmdb's errors."""
+    """A running copy of an environment. `write` sends it to a descriptor; `translate` converts lmdb's errors.
+
+    For the packed form, `write` returns the bytes of the rows.
+    """
 
     def __init__(
         self,
         applied: Applied,
-        write: Callable[[int], object],
+        write: Callable[[int], int | None],
         finished: Callable[[], object],
         translate: Callable[[Exception], Exception],
     ) -> None:
@@ -27,6 +121,11 @@ class LmdbCopy:
         self._reason = "it was closed"
         self._translate = translate
         self._piped = Piped("lmdb-copy", write, finished)
+
+    @property
+    def row_bytes(self) -> int:
+        """The uncompressed size of a packed copy that was read to its end; otherwise 0."""
+        return self._piped.result or 0
 
     def read(self, size: int) -> bytes:
         """The next `size` bytes, fewer only at the end."""

@@ -20,7 +20,7 @@ from trizone.cluster.runtime.allocator import separate_mappings
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.errors import StoreFull
 from trizone.storagenode.storage.integrity.verified_reads import Transaction, Verify, require_absent
-from trizone.storagenode.storage.lmdb_copy import DATA_FILE, LmdbCopy
+from trizone.storagenode.storage.lmdb_copy import DATA_FILE, LmdbCopy, write_packed
 from trizone.storagenode.storage.map_size import GROWTH, has_address_space, wanted_map_bytes
 from trizone.storagenode.storage.single_pages import RoomAhead
 from trizone.storagenode.storage.store import Applied, ReadInterrupted, Space, StoreBroken
@@ -111,12 +111,13 @@ class Environment:
                         raise StoreBroken(f"{error}, although there is space") from error
                     is_repeated = True  # the space may just have become free
 
-    def copy(self, applied: Applied) -> LmdbCopy:
+    def copy(self, applied: Applied, *, packed: bool = False) -> LmdbCopy:
         """A compact copy under a read transaction that ends with it. Until then no page is reused."""
         with _lmdb_errors():
             self._grow_if_idle(self._file_bytes())
             reading = self._begin()
-        copy = LmdbCopy(applied, partial(self._lmdb.copyfd, compact=True, txn=reading), reading.abort, translated)
+        write = partial(write_packed, reading) if packed else partial(self._lmdb.copyfd, compact=True, txn=reading)
+        copy = LmdbCopy(applied, write, reading.abort, translated)
         self._copies = [*(each for each in self._copies if not each.closed), copy]
         return copy
 

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from trizone.cluster.runtime.disk import Disk, File
-from trizone.storagenode.storage.lmdb_copy import DATA_FILE
+from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
+from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
+from trizone.storagenode.storage.lmdb_copy import DATA_FILE, PACKED_MAGIC, Unpacker
+from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.single_pages import write_pages
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import Store, StoreBroken
 
 RESTORED_FILE: Final = "restored.mdb"
 SYNC_BYTES: Final = 1 << 20
@@ -36,14 +41,21 @@ class LmdbRestoration:
         self._path = path
         self._open_store = open_store
         self._store: LmdbStore | None = None
+        self._loader: _Loader | None = None
         self._remove()
         self._file: File | None = disk.open(self._path, create=True)
         self._size = self._synced = 0
 
     def write(self, data: bytes) -> None:
-        """Append and sync the next bytes. Unsynced pages would delay the log's syncs."""
+        """Take and sync the next bytes of a copy of either form. Unsynced pages would delay the log's syncs."""
         assert self._file is not None, "nothing is written after `open`"
-        write_pages(self._file, self._size, data)
+        if not self._size and data.startswith(PACKED_MAGIC):
+            allocate_lock_file(self._disk, self._path, is_file=True)
+            self._loader = _Loader(self._path)
+        if self._loader is None:
+            write_pages(self._file, self._size, data)
+        else:
+            self._loader.write(data)
         self._size += len(data)
         if self._size - self._synced >= SYNC_BYTES:
             self._file.sync()
@@ -51,6 +63,8 @@ class LmdbRestoration:
 
     def open(self) -> LmdbStore:
         """Open the store without installing it."""
+        if self._loader is not None and not self._loader.unpacker.is_complete:
+            raise StoreBroken("a copy is cut short")
         self._close_file()
         self._store = self._open_store(self._path, True)
         return self._store
@@ -85,6 +99,9 @@ class LmdbRestoration:
         self._remove()
 
     def _close_file(self) -> None:
+        if self._loader is not None:
+            self._loader.environment.close()
+            self._loader = None
         if self._file is not None:
             self._file.close()
             self._file = None
@@ -93,3 +110,23 @@ class LmdbRestoration:
         for path in (self._path, self._path + _LOCK_SUFFIX):
             with contextlib.suppress(FileNotFoundError):
                 self._disk.remove(path)
+
+
+class _Loader:
+    """Appends the rows of a packed copy to a new environment, which fills each page."""
+
+    def __init__(self, path: str) -> None:
+        self.unpacker = Unpacker()
+        self.environment = Environment(path, FIRST_MAP_BYTES, is_file=True, create=True)
+
+    def write(self, data: bytes) -> None:
+        if rows := self.unpacker.rows(data):
+            try:
+                self.environment.write(partial(_append, rows), lambda: None)
+            except ValueError as error:
+                raise StoreBroken(f"in a copy, {error}") from error
+
+
+def _append(rows: list[Row], writing: Transaction) -> None:
+    if writing.cursor().putmulti(rows, append=True) != (len(rows), len(rows)):
+        raise StoreBroken("a copy has rows out of order")

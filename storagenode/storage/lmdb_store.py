@@ -298,9 +298,9 @@ class LmdbStore:
         """Return the size of the file up to its last page, and that of the pages in use."""
         return self._environment.space()
 
-    def copy(self) -> LmdbCopy:
+    def copy(self, *, packed: bool = False) -> LmdbCopy:
         """Start a point-in-time copy. Its read transaction lasts until it is closed, so the file may grow meanwhile."""
-        return self._on_disk().copy(layout.decode_applied(self.row(layout.APPLIED_KEY)))
+        return self._on_disk().copy(layout.decode_applied(self.row(layout.APPLIED_KEY)), packed=packed)
 
     def swap(self, other: LmdbStore, file: str) -> None:
         """Exchange contents with `other`, whose file was renamed to `file`. The other store may then only be closed."""

@@ -130,8 +130,8 @@ class MemoryStore:
         """The rows' own bytes."""
         return Space(self._size, self._size)
 
-    def copy(self) -> MemoryCopy:
-        """A copy of the store as it is now."""
+    def copy(self, *, packed: bool = False) -> MemoryCopy:  # noqa: ARG002
+        """A copy of the store as it is now. It has only one form."""
         return MemoryCopy([(key, self._rows[key]) for key in self._keys], self._applied)
 
     def load(self, data: bytes) -> None:
@@ -203,6 +203,8 @@ class MemoryStore:
 
 class MemoryCopy:
     """All rows as lengths, key and value, one after another."""
+
+    row_bytes = 0
 
     def __init__(self, rows: list[tuple[bytes, bytes]], applied: Applied) -> None:
         self.applied = applied

@@ -18,7 +18,8 @@ class Piped:
     That thread calls `finished` when it ends, even on error. Any thread may call `read` and `close`.
     """
 
-    def __init__(self, name: str, write: Callable[[int], object], finished: Callable[[], object]) -> None:
+    def __init__(self, name: str, write: Callable[[int], int | None], finished: Callable[[], object]) -> None:
+        self.result: int | None = None
         self._write = write
         self._finished = finished
         self._error: Exception | None = None
@@ -53,7 +54,7 @@ class Piped:
 
     def _run(self) -> None:
         try:
-            self._write(self._write_to)
+            self.result = self._write(self._write_to)
         except Exception as error:  # raised again in the reader
             self._error = error.with_traceback(None)  # a cycle would keep what `write` holds, such as a reader slot
         finally:

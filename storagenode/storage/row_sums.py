@@ -34,6 +34,7 @@ _WITH_HEADER: Final = (layout.ITEM[0], layout.TOMBSTONE[0], layout.LOCAL_INDEX[0
 _NOT_SUMMED: Final = (layout.CHANGE[0], layout.OPERATION_IDS[0], layout.DEFERRED[0])
 _OWN: Final = layout.META + b"\x00"
 _UNCHECKED_META: Final = (layout.meta_key(b""), layout.TALLY)
+_ITEM: Final = layout.ITEM[0]
 _TOMBSTONE: Final = layout.TOMBSTONE[0]
 SLICE_BYTES_MAX: Final = 4 << 20
 _ALL_LOW: Final = b"\x00"
@@ -132,24 +133,33 @@ class RowWalk:
     def take(self, rows: Iterable[tuple[bytes, bytes]], rows_max: int) -> None:
         """Verify and sum the next rows of that view."""
         through, total, count, is_last = self._through, 0, 0, True
-        size_max = self.size + SLICE_BYTES_MAX
+        size, intact = 0, codec.is_intact_item
         for key, value in rows:
-            try:
-                verify_row(key, value)
-            except DAMAGE as error:
-                self.damaged_rows += 1
-                if len(self.damaged) < DAMAGED_TOLD_MAX:
-                    self.damaged.append(str(error))
-            if is_summed(key):
-                total += row_hash(key, value)
-            self.size += len(key) + len(value)
+            if key[0] == _ITEM and intact(key[1:], value):  # nearly all rows, so `row_hash` is spelled out
+                hashed = _begun()
+                hashed.update(key + value[: codec.HEADER_SIZE])
+                total += _number(hashed.digest(), "little")
+            else:
+                total += self._check(key, value)
+            size += len(key) + len(value)
             through = key
             count += 1
-            if count >= rows_max or self.size >= size_max:
+            if count >= rows_max or size >= SLICE_BYTES_MAX:
                 is_last = False
                 break
         self.rows += count
+        self.size += size
         self._slice = (through, total, is_last)
+
+    def _check(self, key: bytes, value: bytes) -> int:
+        """Verify a row of any kind, note its damage, and return its part of the sum."""
+        try:
+            verify_row(key, value)
+        except DAMAGE as error:
+            self.damaged_rows += 1
+            if len(self.damaged) < DAMAGED_TOLD_MAX:
+                self.damaged.append(str(error))
+        return row_hash(key, value) if is_summed(key) else 0
 
     def end(self) -> None:
         """Merge the slice and the writes made since it began."""

@@ -1,10 +1,11 @@
 """The snapshot manifest format. A snapshot exists only if its manifest is intact.
 
     magic 4 | CRC-32 u32 of the rest | partition u64 | replica u64 | position u64 | epoch u64 | membership version u64 |
-    data bytes u64 | chunk bytes u32 | membership bytes u32 | membership | CRC-32 u32 of each chunk
+    data bytes u64 | chunk bytes u32 | membership bytes u32 | membership | CRC-32 u32 of each chunk |
+    if the data is packed, the bytes of its rows u64
 
 Integers are little-endian. The replica is the one whose store was copied; a snapshot that was fetched from another node
-keeps its name there. The data is the store's own compact form: of LMDB, the file of an environment. Items, operation
+keeps its name there. The data is a copy of the store, in one of the forms of `lmdb_copy`. Items, operation
 ids, schema and everything else that apply keeps are rows in it.
 """
 
@@ -20,10 +21,13 @@ MAGIC: Final = b"TzS\x01"
 """Ends in the version of the format."""
 ENCRYPTED_MAGIC: Final = b"TzS\x02"
 """The same form, for the copy of an encrypted store."""
+_MAGICS: Final = (MAGIC, ENCRYPTED_MAGIC, b"TzS\x03", b"TzS\x04")
+"""The last two stand for the first two if the data is packed."""
 CHUNK_BYTES: Final = 256 << 10
 """The unit of writing, checking, reading and sending. One chunk blocks the event loop for under a millisecond."""
 
 _CHECKSUM: Final = struct.Struct("<I")
+_ROW_BYTES: Final = struct.Struct("<Q")
 _FIXED: Final = struct.Struct("<QQQQQQII")
 
 
@@ -41,6 +45,13 @@ class Manifest:
     checksums: tuple[int, ...]
     chunk_bytes: int = CHUNK_BYTES
     encrypted: bool = False
+    row_bytes: int = 0
+    """The uncompressed size of packed data; 0 for the paged form."""
+
+    @property
+    def store_bytes(self) -> int:
+        """The estimated size of the store that is built from it. Rows do not fill their pages."""
+        return self.row_bytes * 3 // 2 or self.size
 
     @property
     def chunks(self) -> int:
@@ -69,23 +80,28 @@ def encode_manifest(manifest: Manifest) -> bytes:
         len(manifest.membership),
     )
     rest = fixed + manifest.membership + struct.pack(f"<{len(manifest.checksums)}I", *manifest.checksums)
-    return (ENCRYPTED_MAGIC if manifest.encrypted else MAGIC) + _CHECKSUM.pack(crc32(rest)) + rest
+    if manifest.row_bytes:
+        rest += _ROW_BYTES.pack(manifest.row_bytes)
+    return _MAGICS[2 * bool(manifest.row_bytes) + manifest.encrypted] + _CHECKSUM.pack(crc32(rest)) + rest
 
 
 def decode_manifest(data: bytes) -> Manifest | None:
     """Decode a manifest. Returns None if it is damaged or has an unknown format."""
     start = len(MAGIC) + _CHECKSUM.size
     rest = data[start:]
-    if len(rest) < _FIXED.size or not data.startswith((MAGIC, ENCRYPTED_MAGIC)):
+    if len(rest) < _FIXED.size or not data.startswith(_MAGICS):
         return None
     if _CHECKSUM.unpack_from(data, len(MAGIC))[0] != crc32(rest):
         return None
     partition, replica, position, epoch, version, size, chunk_bytes, membership_bytes = _FIXED.unpack_from(rest)
     at = _FIXED.size + membership_bytes
     chunks = -(-size // chunk_bytes) if chunk_bytes else 0
-    if len(rest) != at + 4 * chunks:
+    packed, encrypted = map(bool, divmod(_MAGICS.index(data[: len(MAGIC)]), 2))
+    if len(rest) != at + 4 * chunks + packed * _ROW_BYTES.size:
         return None
     checksums = struct.unpack_from(f"<{chunks}I", rest, at)
     membership = rest[_FIXED.size : at]
-    encrypted = data.startswith(ENCRYPTED_MAGIC)
-    return Manifest(partition, replica, position, epoch, version, membership, size, checksums, chunk_bytes, encrypted)
+    row_bytes = _ROW_BYTES.unpack_from(rest, at + 4 * chunks)[0] if packed else 0
+    return Manifest(
+        partition, replica, position, epoch, version, membership, size, checksums, chunk_bytes, encrypted, row_bytes
+    )

@@ -48,6 +48,11 @@ class StoreCopy(Protocol):
         """How far the log was applied at that moment."""
         ...
 
+    @property
+    def row_bytes(self) -> int:
+        """The uncompressed size of a packed copy that was read to its end; otherwise 0."""
+        ...
+
     def read(self, size: int) -> bytes:
         """The next `size` bytes, fewer only at the end; blocks. Raises StoreError, also when it was closed, or
         its store ended it (ReadInterrupted), which may happen at any time."""
@@ -158,8 +163,8 @@ class Store(StoreRows, Protocol):
         """The store's size."""
         ...
 
-    def copy(self) -> StoreCopy:
-        """A point-in-time copy of the store. Call it on the thread that calls `write`."""
+    def copy(self, *, packed: bool = False) -> StoreCopy:
+        """Start a point-in-time copy, of only the rows if `packed`. Call it on the thread that calls `write`."""
         ...
 
     def close(self) -> None:

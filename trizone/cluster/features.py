@@ -110,6 +110,9 @@ class Feature(IntEnum):
     PAGE_FAULTS = 28
     """The faults short-page and empty-page, and the option `attempts`, which an older process cannot decode."""
 
+    PACKED_SNAPSHOTS = 29
+    """A snapshot holds a store's rows instead of its pages. An older node would delete one as damaged."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -43,6 +43,8 @@ LogFormat = Literal["console", "json"]
 JOIN_TOKEN_CHARACTERS_MIN = 16
 LOG_BLOCK_BYTES = 4096
 LOG_SEGMENT_BYTES_MIN = 1 << 20
+DEFAULT_LOG_BYTES_MAX = 8 << 30
+DEFAULT_SNAPSHOT_BYTES_PER_SECOND = 64 << 20
 
 
 class SettingsError(Exception):
@@ -141,15 +143,16 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     """Time between reports to auto-admin."""
     log_segment_bytes: Bytes = 64 << 20
     """The size of each preallocated log file."""
-    log_bytes_max: Bytes = 8 << 30
-    """The log's size limit, above which growing writes are refused. Above half of it, idle partitions take snapshots
-    too."""
+    log_bytes_max: Bytes = DEFAULT_LOG_BYTES_MAX
+    """The log's size limit, above which growing writes are refused. The default [grows with the
+    data](disks.md#disk-use); any other value is fixed."""
     log_keep_seconds: Seconds = 90.0
     """The minimum age of trimmed entries, so that a retried write gets its original reply."""
     snapshot_log_bytes: Bytes = 64 << 20
-    """A snapshot is due when the log since the last one is larger than the partition, and larger than this."""
-    snapshot_bytes_per_second: Bytes = 64 << 20
-    """The node's rate limit for copying snapshots."""
+    """The least amount of log for which snapshots are taken."""
+    snapshot_bytes_per_second: Bytes = DEFAULT_SNAPSHOT_BYTES_PER_SECOND
+    """The node's [rate limit](disks.md#rebuild-speed) for copying snapshots. The default does not limit an idle node;
+    any other value does."""
     roll_call_seconds: Annotated[float, Meta(ge=0)] = 4.0
     """How long a restarted process waits for absent peers, which may know that it has [lost
     writes](disks.md#a-process-that-has-forgotten). `inf` waits without end."""
@@ -215,7 +218,7 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     replace_after: Annotated[float, Meta(ge=3)] = 300.0
     """How long a storage node must be silent before its replicas are rebuilt elsewhere."""
     rebuilds_at_once: Count = 4
-    """How many partitions get a new replica at once, in the whole cluster."""
+    """How many partitions get a new replica at once, in the whole cluster. 32 of up to 1 MiB count as one."""
     create_timeout: Seconds = 10.0
     """How long a new table's partitions may take to elect their leaders."""
     stream_retention: Seconds = 86_400.0

@@ -110,6 +110,15 @@ def opened(key: bytes, stored: bytes) -> tuple[int, bytes]:
     return size, body
 
 
+def is_intact_item(key: bytes, stored: bytes) -> bool:
+    """Return whether stored bytes pass their checksum and are no tombstone."""
+    return (
+        len(stored) >= _BODY
+        and not stored[1] & TOMBSTONE
+        and crc32(stored[_BODY:], crc32(key + stored[:_CRC_AT])) == _CRC.unpack_from(stored, _CRC_AT)[0]
+    )
+
+
 def make_stamp(milliseconds: int, counter: int) -> int:
     """A hybrid-logical-clock stamp: 48 bits of milliseconds since the epoch, 16 bits of counter."""
     return milliseconds << _COUNTER_BITS | counter

@@ -186,17 +186,22 @@ class Leadership:
             return False
         return progress.state == "probing" or progress.needs_append or progress.next <= self._log.last_position
 
-    def append_for(self, peer: int, max_bytes: int, commit: int) -> Append | Fetch | None:
+    def append_for(
+        self, peer: int, max_bytes: int, commit: int, *, starts_with_snapshot: bool = False
+    ) -> Append | Fetch | None:
         """Return the next Append for a peer, or a `Fetch` if its entries must first be read from the node's log.
 
         If the peer needs trimmed entries, this is an Append with `lowest` set. A peer that rejects it fetches a
-        snapshot.
+        snapshot. With `starts_with_snapshot`, a committed first entry counts as trimmed for a full replica.
         """
         if not self.has_append_for(peer):
             return None
         progress = self._progress[peer]
-        if progress.next < self._log.first_position:
-            progress.become_probing(self._log.first_position, lowest=True)
+        first = self._log.first_position
+        if starts_with_snapshot and progress.next == 1 <= commit and not self._membership.is_log_only(peer):
+            first = max(first, 2)
+        if progress.next < first:
+            progress.become_probing(first, lowest=True)
             return self._append(peer, progress, (), commit)
         if progress.next > self._log.last_position:
             return self._append(peer, progress, (), commit)

@@ -20,6 +20,8 @@ class Sending:
     def __init__(self, state: State, elections: Elections) -> None:
         self._state = state
         self._elections = elections
+        self.starts_with_snapshot = False
+        """Whether a full replica with an empty log is to fetch a snapshot, although this log is whole."""
 
     @property
     def installing_peers(self) -> tuple[int, ...]:
@@ -44,7 +46,9 @@ class Sending:
         A `Fetch` asks the shell to read entries that are no longer in memory, and to call `fetched` with them.
         """
         state = self._state
-        return None if state.leading is None else state.leading.append_for(peer, max_bytes, state.commit)
+        if state.leading is None:
+            return None
+        return state.leading.append_for(peer, max_bytes, state.commit, starts_with_snapshot=self.starts_with_snapshot)
 
     def fetched(self, peer: int, entries: tuple[Entry, ...]) -> Append | None:
         """Return the Append for the entries of a `Fetch`, or None if no longer needed. Pass none if the read failed."""

@@ -11,7 +11,7 @@ import pytest
 
 from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import TABLE, run
-from trizone.storagenode.snapshots.keeper import COMPACT_INTERVAL_S, RETRY_INTERVAL_S
+from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S, RETRY_INTERVAL_S
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 
@@ -47,13 +47,13 @@ def test_a_failing_compaction_waits_ever_longer_and_delays_no_snapshot(monkeypat
         copier, (hosted,) = world.node("node-a").node.snapshots.copier, world.hosted("node-a")
         tries, loop = [], asyncio.get_running_loop()
 
-        async def take(_):
+        async def take(*_):
             tries.append(loop.time())
             return True
 
         with monkeypatch.context() as patch:
             patch.setattr(copier, "take", take)
-            patch.setattr("trizone.storagenode.snapshots.keeper.is_wasteful", lambda store: store is hosted.store)
+            patch.setattr("trizone.storagenode.snapshots.compactor.is_wasteful", lambda store: store is hosted.store)
             await world.write(1)
             assert await world.cluster.until(lambda: len(tries) == 3, 5 * RETRY_INTERVAL_S, step=0.5)
             assert tries[1] - tries[0] >= RETRY_INTERVAL_S

@@ -14,6 +14,8 @@ BUSY_SHARE: Final = 4
 BUSY_EVENTS: Final = 20
 """Flushes or requests per second that indicate client load rather than housekeeping."""
 SAMPLE_INTERVAL_S: Final = 0.25
+PEER_LOAD_S: Final = 5.0
+"""How long the load of a peer counts as one's own."""
 
 
 class LoadDetector:
@@ -40,7 +42,8 @@ class LoadDetector:
 class Pace:
     """One rate limit for all bulk work of a process, in bytes per second.
 
-    The limit is raised while `is_urgent` is true and lowered while `is_busy` is true.
+    The limit is raised while `is_urgent` is true and lowered while `is_busy` is true. Unless `limits_idle`, there is
+    none while `is_busy` is false.
     """
 
     def __init__(
@@ -50,8 +53,12 @@ class Pace:
         sleep: Callable[[float], Awaitable[None]],
         is_urgent: Callable[[], bool],
         is_busy: Callable[[], bool] = lambda: False,
+        *,
+        limits_idle: bool = True,
     ) -> None:
-        self._is_busy = is_busy
+        self.is_busy = is_busy
+        self._peer_busy_until = float("-inf")
+        self._limits_idle = limits_idle
         self.bytes_per_second = bytes_per_second
         self._is_urgent = is_urgent
         self._clock = clock
@@ -62,13 +69,20 @@ class Pace:
         """Wait until `count` bytes that were just moved fit the rate."""
         await self._sleep(self.charge(count))
 
+    def hear_of_load(self) -> None:
+        """Slow down for a while, because a peer has clients. It may share this machine or its disks."""
+        self._peer_busy_until = self._clock.boottime() + PEER_LOAD_S
+
     def charge(self, count: int) -> float:
         """Count bytes that were just moved; return the seconds until they fit the rate."""
         now = self._clock.boottime()
         rate: float = self.bytes_per_second
+        is_busy = self.is_busy() or now < self._peer_busy_until
+        if not (self._limits_idle or is_busy):
+            return 0.0
         if self._is_urgent():
             rate *= HURRY
-        elif self._is_busy():
+        elif is_busy:
             rate /= BUSY_SHARE
         self._free_at = max(self._free_at, now) + count / rate
         return self._free_at - now

@@ -90,7 +90,7 @@ class SnapshotRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ...) -> None: ...
 
 class SnapshotReply(_message.Message):
-    __slots__ = ("state", "manifest", "chunk", "data")
+    __slots__ = ("state", "manifest", "chunk", "data", "busy")
     class State(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         NONE: _ClassVar[SnapshotReply.State]
@@ -105,11 +105,13 @@ class SnapshotReply(_message.Message):
     MANIFEST_FIELD_NUMBER: _ClassVar[int]
     CHUNK_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
+    BUSY_FIELD_NUMBER: _ClassVar[int]
     state: SnapshotReply.State
     manifest: bytes
     chunk: int
     data: bytes
-    def __init__(self, state: _Optional[_Union[SnapshotReply.State, str]] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., data: _Optional[bytes] = ...) -> None: ...
+    busy: bool
+    def __init__(self, state: _Optional[_Union[SnapshotReply.State, str]] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., data: _Optional[bytes] = ..., busy: bool = ...) -> None: ...
 
 class SumsRequest(_message.Message):
     __slots__ = ("cluster_id", "from_node", "to_node", "replicas")

@@ -61,6 +61,7 @@ class FakeHosted:
     fetching: bool = False
     serving: bool = False
     health: ReplicaHealth = WHOLE
+    partition: Any = field(default_factory=lambda: Mock(applied=Mock(position=0)))
     nodes: dict[int, int] = field(default_factory=lambda: {LEADER: SOURCE_NODE, REPLICA: NODE})
 
 
@@ -285,7 +286,7 @@ def test_a_file_that_is_closed_during_a_read_is_not_taken_for_damage(closer):
             if len(calls) == 2 and closer == "idleness":
                 source._close(PARTITION)
             elif len(calls) == 2:
-                await source._begin(transfer.source.fake, 0, NODE)
+                await source._begin(transfer.source.fake, Request(from_node=NODE))
             return work()
 
         source._executor = Mock(run=slow)
@@ -509,3 +510,16 @@ def test_pace_leaves_most_to_clients_while_they_write() -> None:
             assert loop.time() - began == pytest.approx(0.1 * share)
 
     run_virtual(story())
+
+
+@pytest.mark.parametrize("is_source_busy", [False, True])
+def test_the_default_rate_limits_a_follower_only_while_its_source_has_clients(is_source_busy):
+    async def story(transfer):
+        for side in (transfer.source, transfer.target):
+            side.pace._limits_idle = False
+        transfer.source.pace.is_busy = lambda: is_source_busy
+        transfer.source.put(12)
+        await transfer.fetch()
+        assert (transfer.target.pace.charge(CHUNK_BYTES) > 0) == is_source_busy
+
+    run(story)
