@@ -192,7 +192,8 @@ class Leadership:
         """Return the next Append for a peer, or a `Fetch` if its entries must first be read from the node's log.
 
         If the peer needs trimmed entries, this is an Append with `lowest` set. A peer that rejects it fetches a
-        snapshot. With `starts_with_snapshot`, a committed first entry counts as trimmed for a full replica.
+        snapshot. With `starts_with_snapshot`, a committed first entry counts as trimmed for a full replica. A new log
+        replica skips what was committed without it, so it joins quickly however long the log is.
         """
         if not self.has_append_for(peer):
             return None
@@ -200,6 +201,8 @@ class Leadership:
         first = self._log.first_position
         if starts_with_snapshot and progress.next == 1 <= commit and not self._membership.is_log_only(peer):
             first = max(first, 2)
+        elif not progress.match and self._is_new_log_replica(peer):
+            first = max(first, commit + 1)
         if progress.next < first:
             progress.become_probing(first, lowest=True)
             return self._append(peer, progress, (), commit)
@@ -209,6 +212,9 @@ class Leadership:
             progress.fetching_from = progress.next
             return Fetch(peer, progress.next, max_bytes)
         return self._append(peer, progress, self._log.take(progress.next, max_bytes), commit)
+
+    def _is_new_log_replica(self, peer: int) -> bool:
+        return self._membership.is_log_only(peer) and peer in self._membership.learners
 
     def fetched(self, peer: int, entries: Sequence[Entry], commit: int) -> Append | None:
         """Return the Append with the entries read for a `Fetch`, or None if the read failed or is out of date."""
@@ -270,16 +276,17 @@ class Leadership:
         progress.become_probing(known if known >= self._log.first_position else self._log.last_position + 1)
 
     def advance_held(self, durable: int, now: float) -> tuple[int, ...]:
-        """Raise the position that all live full members hold. Return the log replicas to notify of it."""
-        matches = [
-            progress.match
-            for peer, progress in self._progress.items()
-            if not self._membership.is_log_only(peer) and now - self._confirmed_at(peer) < LIVE_PEER_TIMEOUT_S
-        ]
-        held = min(matches, default=durable)
+        """Raise the position that all live full members hold, and at least two. Return the log replicas to notify.
+
+        While only one full member is live, a log replica has the only other copy of new writes, and must keep it.
+        """
+        full = {peer: each.match for peer, each in self._progress.items() if not self._membership.is_log_only(peer)}
+        live = [match for peer, match in full.items() if now - self._confirmed_at(peer) < LIVE_PEER_TIMEOUT_S]
+        on_two_disks = sorted([0, 0, *full.values(), durable if self._is_full_replica else 0])[-2]
+        held = min(durable, on_two_disks, *live)
         if held <= self._held:
             return ()
-        self._held = min(held, durable)
+        self._held = held
         log_replicas = tuple(peer for peer in self._progress if self._membership.is_log_only(peer))
         for peer in log_replicas:
             self._progress[peer].needs_append = True
