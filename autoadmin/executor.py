@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
 
-from trizone.autoadmin.catalog.actions import Action
+from trizone.autoadmin.catalog.actions import Action, AddReplica, ChangePartitions
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, first_change
 from trizone.autoadmin.catalog.size_limit import check_growth, has_room
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
@@ -67,6 +68,7 @@ class Control:
         self._index_delay = IndexDelay(index_delay_s)
         self._repairs_due = 0.0
         self._look_by = 0.0
+        self._silence_check_at = 0.0
         self._catalog = Catalog(Topology(cluster_id), Counters())
         self._turn = asyncio.Lock()
         self._work = asyncio.Event()
@@ -204,6 +206,10 @@ class Control:
         self.view = self.view.with_report(report, now)
         if not report.unchanged or now >= min(self._look_by, self._index_delay.next_deadline):
             self._work.set()
+        elif now >= self._silence_check_at:
+            self._silence_check_at = now + SILENT_NODE_INTERVAL_S
+            if not self.view.live(now) >= self.topology.nodes.keys():
+                self._work.set()
 
     def lost(self, node: int) -> None:
         """A node's session has ended."""
@@ -317,9 +323,17 @@ class Control:
             await _rest(took)
             began = self.now()
         self._repairs_due = began + max(REPAIR_SECONDS, REPAIR_PAUSES * spent)
-        is_heard = self.view.live(began) >= self.topology.nodes.keys()
-        self._look_by = began + (IDLE_INTERVAL_S if is_heard else SILENT_NODE_INTERVAL_S)
-        return None if action is None else perform(action, self._catalog)
+        self._look_by = began + IDLE_INTERVAL_S
+        change = None if action is None else perform(action, self._catalog)
+        if change is not None and isinstance(action, ChangePartitions):
+            _log_new_replicas(action)
+        return change
+
+
+def _log_new_replicas(action: ChangePartitions) -> None:
+    added = Counter((step.log_only, step.change) for step in action.steps if isinstance(step, AddReplica))
+    for (log_only, change), count in added.items():
+        _log.info("adding %d %s replicas (%s)", count, "log" if log_only else "full", change.name.lower())
 
 
 async def _rest(seconds: float) -> None:

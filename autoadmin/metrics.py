@@ -105,6 +105,9 @@ class AutoAdminMetrics(Collector):
         yield _gauge("partitions_degraded", "Partitions that want a full replica on a live node.", now.degraded)
         yield _gauge("partitions_sharing_zone", "Partitions with two replicas in one zone.", now.sharing_zone)
         yield _gauge("partitions_changing", "Partitions whose replicas are being changed.", now.changing)
+        yield _gauge(
+            "partitions_with_log_replica", "Partitions in which a log replica stands in.", now.with_log_replica
+        )
         unsplittable = len(self._service.splits.triggers.unsplittable)
         yield _gauge("partitions_unsplittable", "Hot partitions that do not split.", unsplittable)
         yield _gauge("nodes_silent", "Storage nodes of which nobody hears.", now.nodes_silent)

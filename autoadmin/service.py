@@ -81,7 +81,9 @@ class AutoAdmin:
         self._settings = settings
         self._transport = transport
         self._random = random or SystemRandom()
-        rules = Rules(settings.replace_after, settings.rebuilds_at_once, settings.leaders, SMALL_SHARE)
+        rules = Rules(
+            settings.replace_after, settings.rebuilds_at_once, settings.leaders, SMALL_SHARE, settings.log_replica_after
+        )
         self._control = Control(settings.cluster_id, clock, rules, settings.index_activation_delay)
         self._member = AdminMember(settings, store, transport, executor, clock, self._random, self._control)
         self._gathering = Gathering(self._member, self._control)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from trizone.cluster.catalog.topology import PartitionState
+from trizone.cluster.catalog.topology import MembershipChange, NodePlace, Partition, PartitionState
 from trizone.cluster.wire.common_pb2 import Refusal
 from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -17,14 +17,19 @@ def waiting_for(node: StorageNode) -> str:
     ids = {place.id for place in topology.nodes.values() if place.name == node.settings.name} | {own}
     now, behind = node.clock.boottime(), 0
     for partition in topology.partitions.values():
-        if partition.state is not PartitionState.DROPPED and any(
-            place.node in ids for place in partition.wanted_voters
-        ):
+        is_wanted = any(place.node in ids for place in partition.wanted_voters)
+        if partition.state is not PartitionState.DROPPED and (is_wanted or _rejoins(partition, topology.nodes[own])):
             hosted = node.replicas.get(partition.id)
             behind += (
                 hosted is None or not hosted.replica.in_sync(now) or not hosted.health.serves or _awaits_keys(hosted)
             )
     return f"replicas that are not in sync: {behind}" if behind else ""
+
+
+def _rejoins(partition: Partition, node: NodePlace) -> bool:
+    """Whether the node's replica was replaced in its absence, so that its return reinstates it."""
+    replaced = partition.replaced if partition.change is MembershipChange.REPLACE else None
+    return replaced is not None and replaced.node == node.id and not node.draining
 
 
 def _awaits_keys(hosted: HostedReplica) -> bool:

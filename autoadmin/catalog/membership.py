@@ -66,7 +66,8 @@ def _stepped(topology: Topology, partition: Partition, step: Step) -> Partition:
             return _released(partition, replicas, membership_version)
         case TakeVersion(_, membership_version):
             orders = tuple(replace(order, membership_version=membership_version) for order in partition.dropping)
-            return replace(partition, membership_version=membership_version, dropping=orders)
+            change = partition.change if partition.leaving else MembershipChange.NONE
+            return replace(partition, membership_version=membership_version, dropping=orders, change=change)
         case AdoptMembers(_, voters, membership_version):
             return _adopted(topology, partition, voters, membership_version)
         case PreferLeader(_, replica):

@@ -1,26 +1,27 @@
 """Plans replica replacement: one change per partition at a time, based on the leader's latest reported membership.
 
-A change adds a replica and names those that leave. The leader's node makes it a learner and then a voter. If a lost
-replica's zone has two spare nodes, a log replica stands in within seconds and a full replica follows. Until the full
-replica votes, the lost one stays in the record and is reinstated if its node returns. The log replica can then stand in
-for another lost voter. If only its own node is left for the full replica, it leaves first. No full replica is released
-until three others vote without it. A partition that an operator's order left with fewer gets new ones, one at a time.
+A change adds a replica and names those that leave. The leader's node makes it a learner and then a voter. If a silent
+replica's zone has two spare nodes, a log replica stands in within seconds, and a full replica follows once the node is
+lost. Until the full replica votes, the silent one stays in the record and is reinstated if its node returns. The log
+replica can then stand in for another lost voter. If only its own node is left for the full replica, it leaves first. No
+full replica is released until three others vote without it. A partition that an operator's order left with fewer gets
+new ones, one at a time.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass
 from heapq import merge
 
 from trizone.autoadmin.catalog.actions import AddReplica, ChangeLeaving, Step
 from trizone.autoadmin.plans.situation import VOTERS, Situation, choose, has_vacated, holders, kept_nodes, zones_left
 from trizone.autoadmin.plans.view import LeaderSeen
-from trizone.cluster.catalog.topology import MembershipChange, Partition, ReplicaPlace
+from trizone.cluster.catalog.topology import MembershipChange, Partition, PartitionState, ReplicaPlace
 
-STAND_INS_PER_REBUILD = 4
-"""Concurrent log replicas allowed per concurrent full rebuild. They copy only the log's tail."""
+STAND_INS_AT_ONCE = 256
+"""How many log replicas may be joining in the cluster. They copy nothing, but each takes three membership changes."""
 
 REFUSALS_MAX = 2_000
 """After this many changes of one kind find no budget, a plan looks for no more of them."""
@@ -56,7 +57,7 @@ class Budget:
         vacancies = sum(
             len(each.wanted_voters) < VOTERS and not situation.is_frozen(each) for each in situation.unsteady
         )
-        return cls(rebuilds, allowed * STAND_INS_PER_REBUILD - stand_ins, Counter(), share_of, vacancies)
+        return cls(rebuilds, STAND_INS_AT_ONCE - stand_ins, Counter(), share_of, vacancies)
 
     def take(self, step: AddReplica, full_on: int = 0) -> bool:
         """Reserve budget for the step, and return whether there was enough.
@@ -120,6 +121,9 @@ def plan_members(situation: Situation, budget: Budget) -> Iterator[Step]:
         if (returned := _returned(situation, partition, leader)) is not None:
             yield ChangeLeaving(partition.id, _all_but(partition, returned))
             continue
+        if situation.awaits_return(partition):
+            yield from _stand_in(situation, partition, [p for p in partition.wanted_voters if p.log_only], budget)
+            continue
         if budget.rebuilds <= 0:
             continue
         step = _after_stand_in(situation, partition, budget)
@@ -135,9 +139,11 @@ def _steady_ones_to_change(situation: Situation, change: MembershipChange) -> It
     """Those with a replica on a node that this kind of change empties."""
     nodes = holders(situation.topology) if change is not MembershipChange.ZONE else set()
     if change is MembershipChange.DRAIN:
-        nodes &= situation.health.draining
-    else:
-        nodes -= situation.topology.nodes.keys() - situation.health.lost
+        return _steady_ones_on(situation, nodes & situation.health.draining)
+    return _steady_ones_on(situation, nodes - (situation.topology.nodes.keys() - situation.health.lost))
+
+
+def _steady_ones_on(situation: Situation, nodes: Set[int]) -> Iterator[Partition]:
     led = situation.steady.values() if nodes else ()
     found = {
         each.id: each for partitions in led for each in partitions for place in each.replicas if place.node in nodes
@@ -171,7 +177,9 @@ def _redirected(situation: Situation, partition: Partition, leader: LeaderSeen) 
 
 
 def _delays_repair(situation: Situation, partition: Partition) -> bool:
-    """Whether a move waits for keys while a voter that it would keep is lost."""
+    """Whether a move waits for keys while a voter that it would keep is lost, or only balances while one is silent."""
+    if partition.change is MembershipChange.BALANCE and any(p.node in situation.coverable for p in partition.replicas):
+        return True
     is_move = partition.change is not MembershipChange.REPLACE
     return is_move and any(map(situation.is_lost, partition.wanted_voters)) and situation.awaits_keys(partition)
 
@@ -183,6 +191,8 @@ def _is_in_vain(situation: Situation, partition: Partition, joining: ReplicaPlac
     """
     if joining.node in situation.short_of_space:
         return True  # it would hold a share of `rebuilds_at_once` for as long as its disk is full
+    if joining.node in situation.absent and (joining.log_only or joining.replica < min(partition.leaving, default=0)):
+        return True  # nothing was copied to a log replica, or to one that had returned
     if not situation.is_draining(joining):
         return situation.is_lost(joining)
     stand_ins = [place.replica for place in partition.replicas if place.log_only and place.replica in partition.leaving]
@@ -201,19 +211,19 @@ def _returned(situation: Situation, partition: Partition, leader: LeaderSeen) ->
     """
     if partition.change not in (MembershipChange.REPLACE, MembershipChange.DRAIN):
         return None
-    back = [
-        place
-        for place in partition.replicas
-        if place.replica in partition.leaving and _was_there(partition, place) and situation.is_usable(place)
-    ]
-    voters = [place for place in partition.replicas if place.replica in leader.voters and place not in back]
+    back = partition.replaced
+    if back is None or not situation.is_usable(back):
+        return None
+    if back.node in situation.short_of_space and back.replica not in leader.voters:
+        return None  # it would be abandoned again at once
+    voters = [place for place in partition.replicas if place.replica in leader.voters and place != back]
     staying = [place for place in voters if _is_full(place)]
     if lost := [place for place in staying if situation.is_lost(place)]:
         made = (*voters, *partition.wanted_voters)  # current voters first
         stand_ins = list(dict.fromkeys(p for p in made if not _is_full(p) and situation.is_usable(p)))
         staying = [*(place for place in staying if place not in lost), *stand_ins[: len(lost)]]
-    wanted = [*staying, *back]
-    if not back or len(wanted) != len(leader.voters):
+    wanted = [*staying, back]
+    if len(wanted) != len(leader.voters):
         return None
     return [place.replica for place in wanted]
 
@@ -222,10 +232,23 @@ def _is_full(place: ReplicaPlace) -> bool:
     return not place.log_only
 
 
-def _was_there(partition: Partition, place: ReplicaPlace) -> bool:
-    """Whether this leaving replica is the original one. Its replacements have higher ids."""
-    first = min((other.replica for other in partition.replicas if other.replica in partition.leaving), default=0)
-    return place.replica == first and not place.log_only
+def _stand_in(
+    situation: Situation, partition: Partition, voters: Iterable[ReplicaPlace], budget: Budget
+) -> Iterator[AddReplica]:
+    """Yield a log replica for the first of these voters that is silent, if its zone has two nodes for the partition.
+
+    A sealed partition takes no writes. One that is splitting finishes first, so that the silent replica splits too.
+    """
+    silent = next((place for place in voters if place.node in situation.coverable), None)
+    if silent is None or budget.stand_ins <= 0 or partition.state is not PartitionState.ACTIVE or partition.split:
+        return
+    nodes = choose(situation, partition, (silent.replica,), budget.planned)
+    spare = [node for node in nodes if situation.topology.nodes[node].zone == silent.zone]
+    if len(spare) >= 2:
+        leaving = (*partition.leaving, silent.replica)
+        step = AddReplica(partition.id, spare[1], leaving, MembershipChange.REPLACE, log_only=True)
+        budget.take(step, full_on=spare[0])
+        yield step
 
 
 def _after_stand_in(situation: Situation, partition: Partition, budget: Budget) -> AddReplica | ChangeLeaving | None:
@@ -285,6 +308,10 @@ def _begun(situation: Situation, idle: list[Partition], budget: Budget) -> Itera
     """New changes of partitions where none is under way."""
     begun: set[int] = set()
     for change in URGENCY:
+        if change is MembershipChange.DRAIN:  # after the lost replicas
+            for step in _for_silent(situation, idle, budget):
+                begun.add(step.partition)
+                yield step
         if change is MembershipChange.DRAIN and not situation.health.draining:
             continue
         refusals = 0
@@ -302,6 +329,14 @@ def _begun(situation: Situation, idle: list[Partition], budget: Budget) -> Itera
                 yield step
             elif (refusals := refusals + 1) == REFUSALS_MAX or budget.is_spent(change):
                 break
+
+
+def _for_silent(situation: Situation, idle: list[Partition], budget: Budget) -> Iterator[AddReplica]:
+    """Log replicas for the partitions that have three voters, of which one is silent and none is lost."""
+    if silent := situation.coverable - situation.health.lost:
+        for partition in (*idle, *_steady_ones_on(situation, silent)):
+            if len(partition.replicas) == VOTERS and not any(map(situation.is_lost, partition.replicas)):
+                yield from _stand_in(situation, partition, partition.replicas, budget)
 
 
 def _to_go(situation: Situation, partition: Partition, change: MembershipChange) -> ReplicaPlace | None:

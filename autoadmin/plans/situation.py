@@ -27,6 +27,7 @@ from trizone.cluster.catalog.topology import (
     ReplicaPlace,
     Topology,
 )
+from trizone.cluster.features import Feature
 
 VOTERS = 3
 SMALL_BYTES = 1 << 20
@@ -38,13 +39,14 @@ Leaders: TypeAlias = Literal["spread", "gathered"]
 
 @dataclass(frozen=True)
 class Rules:
-    """Planner settings: seconds of silence before a rebuild, concurrent rebuilds per cluster, and leader placement."""
+    """Auto-admin's settings of these names."""
 
     replace_after: float = 300.0
     rebuilds_at_once: int = 4
     leaders: Leaders = "spread"
     small_share: float = 1.0
     """How much of one rebuild a small partition counts as."""
+    log_replica_after: float = 5.0
 
 
 @dataclass(frozen=True)
@@ -160,6 +162,25 @@ class Situation:
         leader = self.leaders.get(partition)
         return self.rules.small_share if leader is not None and leader.size <= SMALL_BYTES else 1.0
 
+    @cached_property
+    def absent(self) -> frozenset[int]:
+        """Nodes that have been silent for `log_replica_after`, once the cluster's feature level allows acting on it."""
+        if not self.topology.enabled(Feature.EARLY_LOG_REPLICAS):
+            return frozenset()
+        return frozenset(
+            node for node, silence in self.health.silent.items() if silence >= self.rules.log_replica_after
+        )
+
+    @cached_property
+    def coverable(self) -> frozenset[int]:
+        """The `absent` nodes whose zone has two spare nodes: one for a log replica, one for a later full replica.
+
+        A node that has just started is no spare, because the others of its zone may be about to start too.
+        """
+        nodes = self.topology.nodes
+        spares = Counter(nodes[node].zone for node in (self.health.usable & self.health.settled) - self.short_of_space)
+        return frozenset(node for node in self.absent if spares[nodes[node].zone] >= 2)
+
     def has_room(self, node: int, partition: Partition) -> bool:
         """Return whether the node has space for a new replica of the partition; True if the sizes are unknown.
 
@@ -201,6 +222,20 @@ class Situation:
         if not partition.leaving and not leader.joint and len(partition.replicas) == len(leader.voters):
             return False
         return leader.joint or any(place.replica not in leader.voters for place in partition.wanted_voters)
+
+    def awaits_return(self, partition: Partition) -> bool:
+        """Return whether a log replica stands in for a replica that may return, so that no full one is built yet.
+
+        The wait ends when that replica's node is lost, is drained or returns without space, or another voter is lost.
+        """
+        replaced, wanted = partition.replaced, partition.wanted_voters
+        return (
+            replaced is not None
+            and any(place.log_only for place in wanted)
+            and not (self.is_lost(replaced) or self.is_draining(replaced))
+            and not (replaced.node in self.short_of_space and self.is_usable(replaced))
+            and not any(self.is_lost(place) for place in wanted if not place.log_only)
+        )
 
     def is_frozen(self, partition: Partition) -> bool:
         """Return whether the leader refuses membership changes, as it lacks the encryption keys to finish a split."""

@@ -12,7 +12,8 @@ class Summary:
     """Numbers of partitions and nodes.
 
     `degraded`: partitions with too few voters, or a wanted one that is a log replica or on a node that does not report;
-    `sharing_zone`: with two voters in one zone; `changing`: whose members are being changed.
+    `sharing_zone`: with two voters in one zone; `changing`: whose members are being changed;
+    `with_log_replica`: in which a log replica votes or is joining.
     """
 
     degraded: int
@@ -21,11 +22,12 @@ class Summary:
     nodes_silent: int
     nodes_lost: int
     nodes_draining: int
+    with_log_replica: int = 0
 
 
 def summary(situation: Situation) -> Summary:
     """Compute the current counts."""
-    degraded = sharing = changing = 0
+    degraded = sharing = changing = with_log_replica = 0
     for partition in situation.in_use:
         wanted = partition.wanted_voters
         degraded += len(wanted) < VOTERS or any(
@@ -33,5 +35,8 @@ def summary(situation: Situation) -> Summary:
         )
         sharing += len({place.zone for place in wanted}) < len(wanted)
         changing += bool(partition.leaving)
+        with_log_replica += any(place.log_only for place in wanted)
     health = situation.health
-    return Summary(degraded, sharing, changing, len(health.silent), len(health.lost), len(health.draining))
+    return Summary(
+        degraded, sharing, changing, len(health.silent), len(health.lost), len(health.draining), with_log_replica
+    )

@@ -71,9 +71,10 @@ class SplitTriggers:
         self._ordered_at.update((partition.id, now) for partition in partitions)
 
     def _is_ready(self, situation: Situation, partition: Partition) -> bool:
-        """Repairs and moves go first."""
+        """Repairs and moves go first. A silent replica that is no member would have no part in the children."""
         led = situation.seen.leader_report(partition) is not None
-        return led and partition.id not in self._ordered_at and not situation.is_under_way(partition)
+        is_changing = situation.is_under_way(partition) or situation.awaits_return(partition)
+        return led and partition.id not in self._ordered_at and not is_changing
 
     def _by_size(self, situation: Situation) -> list[WantedSplit]:
         limit, large = self._settings.partition_bytes, []

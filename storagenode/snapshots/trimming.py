@@ -11,7 +11,8 @@ A segment may be trimmed when all its entries are:
 - older than `log_keep_seconds`, within which a retried write is answered from its entry, unless the log is above three
   quarters of its bound.
 
-Followers do not know each other's progress, so only the first and last rules apply on them.
+Followers do not know each other's progress, so only the first and last rules apply on them. While a log replica stands
+in for a silent one, every full replica keeps all its entries, up to half the log's bound.
 
 A snapshot is taken when it frees more log than it costs. Each byte of the log pays for snapshots only once, so they add
 a constant to the bytes written for each byte put, whatever the size and number of the partitions. The log then stays
@@ -30,6 +31,8 @@ KEEP_FOR_ALL: Final = 1 / 2
 """Up to this share of the log's bound (`log_bytes_max`), entries are kept for every follower that lacks them."""
 KEEP_FOR_LIVE: Final = 3 / 4
 """Up to this share they are kept for followers on live nodes, and above it for none."""
+_ABSENT_NODE: Final = 0
+"""No node has this id, so it is never live."""
 BOUND_PER_STORED_BYTE: Final = 3
 """Half of the bound, where snapshots are taken at any cost, is then well above the size at which they pay."""
 SNAPSHOT_OVERHEAD_BYTES: Final = 256 << 10
@@ -80,6 +83,8 @@ def first_needed(
     needed = min(log.snapshot_position(hosted.partition_id), replica.applied) + 1
     if sending is not None:
         needed = min(needed, sending + 1)
+    if keeps_for is not None and replica.membership.has_log_only and not replica.log_only and keeps_for(_ABSENT_NODE):
+        return 0  # the replica for which a log replica stands in is no member, but may return and catch up
     if keeps_for is None or replica.role != "leader":
         return needed
     for peer in [member.replica for member in replica.membership.members if member.replica != replica.replica]:

@@ -126,9 +126,55 @@ async def test_drained_removed_lost_and_wiped_nodes_cost_no_acknowledged_write(t
     await _harmed_under_load(tmp_path / "data", (_drained, _removed, _lost_for_good, _wiped), report)
 
 
-async def _harmed_under_load(data: Path, harms: Sequence[Harm], report: Report) -> None:
+@pytest.mark.slow
+@pytest.mark.timeout(240)
+async def test_a_log_replica_takes_writes_soon_after_a_kill_and_leaves_when_the_node_returns(
+    tmp_path: Path, report: Report
+) -> None:
+    async def killed(cluster: RealCluster) -> str:
+        """The supervisor is frozen meanwhile, or it would start the node again at once."""
+        client = connect(cluster.data)
+        before = await asyncio.to_thread(client.status)
+        name = (await _leading(cluster)).name
+        held = {each.partition for each in before.partitions if name in [replica.node for replica in each.replicas]}
+        first_positions: dict[int, int] = {}
+
+        async def log_replicas_take_writes() -> bool:
+            positions = {
+                each.partition: replica.position
+                for each in (await asyncio.to_thread(client.status)).partitions
+                for replica in each.replicas
+                if replica.role == "log" and replica.position
+            }
+            # More entries than the three that change the members.
+            return held == {id_ for id_, at in positions.items() if at > first_positions.setdefault(id_, at) + 3}
+
+        assert held
+        cluster.freeze([cluster.up.process.pid])
+        try:
+            began = time.monotonic()
+            cluster.kill(name)
+            await until(log_replicas_take_writes, "log replicas take writes")
+            report.say(f"healing: log replicas took writes {time.monotonic() - began:.1f} s after the kill")
+        finally:
+            cluster.wake([cluster.up.process.pid])
+        await _healed(cluster)
+        after = await asyncio.to_thread(client.status)
+        assert _places(after) == _places(before)
+        return name
+
+    await _harmed_under_load(tmp_path / "data", (killed,), report, nodes_per_zone=3, replace_after=300)
+
+
+def _places(status):
+    return {each.partition: sorted(replica.node for replica in each.replicas) for each in status.partitions}
+
+
+async def _harmed_under_load(
+    data: Path, harms: Sequence[Harm], report: Report, nodes_per_zone: int = 2, replace_after: int = REPLACE_AFTER_S
+) -> None:
     """One thing after the other is done to the cluster; each time it heals."""
-    options = ("--nodes-per-zone", "2", "--replace-after", str(REPLACE_AFTER_S), "--leaders", "spread")
+    options = ("--nodes-per-zone", str(nodes_per_zone), "--replace-after", str(replace_after), "--leaders", "spread")
     async with running_cluster(data, *options) as cluster:
         reader = HttpClient("127.0.0.1", cluster.port, "reader", Random(SEED))
         await create_table(reader)
@@ -154,5 +200,6 @@ async def _harmed_under_load(data: Path, harms: Sequence[Harm], report: Report) 
     assert load.ledger.faults_of_counters(counters) == []
     assert load.failed_between(drain_began, drain_ended) == []
     slowest = sorted(w.ended - w.began for w in load.acknowledged if drain_began < w.began < drain_ended)
-    report.say(f"healing: of {len(slowest)} writes during the drain, p99 {slowest[len(slowest) * 99 // 100]:.3f} s")
+    if slowest:
+        report.say(f"healing: of {len(slowest)} writes during the drain, p99 {slowest[len(slowest) * 99 // 100]:.3f} s")
     assert len(load.ledger.acknowledged) > WRITERS

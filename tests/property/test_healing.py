@@ -156,6 +156,7 @@ MUTANTS = {
     "the lost replica is given up for a log replica": (orders, "_released", _released_early),
     "a second replica comes to a node": (situation, "_nodes_of", lambda _: set()),
     "a node that is silent is lost at once": (situation, "health", _lost_at_once),
+    "a full replica follows the log replica at once": (situation.Situation, "awaits_return", lambda *_: False),
     "the smallest difference is levelled": (balance, "differs", lambda more, fewer: more > fewer),
 }
 

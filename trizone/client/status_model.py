@@ -405,6 +405,7 @@ def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any]) -> str:
     wanted = [place for place in record.replicas if place.replica not in record.leaving]
     replicas = (None if place.log_only else reported.get(place.node, {}).get(place.replica) for place in wanted)
     whole = all(replica is not None and not replica.trouble for replica in replicas)
-    if record.change:
+    stands_in = record.leaving and any(place.log_only for place in wanted)  # nothing is being copied
+    if record.change and not stands_in:
         return "rebuilding"
     return "ok" if whole and len({place.zone for place in wanted}) == max(len(wanted), REPLICAS) else "degraded"

@@ -113,6 +113,10 @@ class Feature(IntEnum):
     PACKED_SNAPSHOTS = 29
     """A snapshot holds a store's rows instead of its pages. An older node would delete one as damaged."""
 
+    EARLY_LOG_REPLICAS = 30
+    """A log replica stands in for one whose node is only silent. An older auto-admin would rebuild that one at once,
+    and an older leader would let the log replica trim the second copy of a write."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -215,6 +215,8 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """How long after a new peak a throttled on-demand table's warm throughput rises to twice that peak."""
     leaders: Literal["spread", "gathered"] = "spread"
     """Whether leaders are spread evenly over the nodes or gathered on one."""
+    log_replica_after: Annotated[float, Meta(ge=3)] = 5.0
+    """How long a storage node must be silent before log replicas stand in, if its zone has two spare nodes."""
     replace_after: Annotated[float, Meta(ge=3)] = 300.0
     """How long a storage node must be silent before its replicas are rebuilt elsewhere."""
     rebuilds_at_once: Count = 4

@@ -215,7 +215,11 @@ class World:
             replaced = partition.replica(min(step.leaving))  # those that came for it and failed have higher ids
             assert replaced is not None, self.describe()
             known = self.catalog.topology.nodes.get(replaced.node)
-            assert self._may_be_lost(replaced.node) or (known is not None and known.draining), self.describe()
+            if step.log_only and not self._may_be_lost(replaced.node):
+                self._check_early(partition, step)
+            else:
+                others = any(self._may_be_lost(place.node) for place in partition.wanted_voters if not place.log_only)
+                assert self._may_be_lost(replaced.node) or (known and known.draining) or others, self.describe()
         staying = [place for place in partition.wanted_voters if place.replica not in step.leaving]
         if target.place.zone in {place.zone for place in staying}:
             taken = {place.zone for place in staying}
@@ -225,6 +229,16 @@ class World:
                 known = self.catalog.topology.nodes.get(node.place.id)
                 if known is not None and not known.draining and node.place.zone not in taken:
                     assert not node.up or self.now - node.since < 10, self.describe()
+
+    def _check_early(self, partition: Partition, step: AddReplica) -> None:
+        """A log replica for a node that is not lost: that one is silent, in its zone, and two full voters remain."""
+        silent = self.nodes.get(partition.replica(step.leaving[-1]).node)
+        if silent is not None:
+            assert not silent.up, self.describe()
+            assert self.now - silent.since >= self.rules.log_replica_after, self.describe()
+            assert silent.place.zone == self.nodes[step.node].place.zone, self.describe()
+        staying = [place for place in partition.wanted_voters if place.replica not in step.leaving]
+        assert [place.log_only for place in staying] == [False, False], self.describe()
 
     def _may_be_lost(self, node: int) -> bool:
         """Whether the node was away long enough, or its disk is gone."""

@@ -173,6 +173,7 @@ class Scenario(ABC):
         for name in sorted(self.storm.drained):
             await self.storm.stop_draining(name)
         moving = any(self.storm.counts[kind] for kind in MOVING) or self.cluster.shape.replace_after < REPLACE_SECONDS
+        moving |= max(self.cluster.shape.zones) > 2  # log replicas may have stood in
         await self.settled(MOVED_SECONDS if moving else SERVES_AGAIN_SECONDS)
 
     def _keys_are_accepted(self) -> bool:

@@ -106,13 +106,15 @@ class Scene:
 
     def lose(self, node: int) -> list[int]:
         """The node is silent for as long as it takes to be lost; the ids of the others."""
-        everyone = list(self.catalog.topology.nodes)
-        self.report(everyone, LAST_REPORT)
-        self.lead_elsewhere(node)
-        self.view = self.view.without(node)
-        rest = [other for other in everyone if other != node]
-        second = LAST_REPORT
-        while second < LOST:
-            second += 1
-            self.report(rest, second)
-        return rest
+        self.report(list(self.catalog.topology.nodes), LAST_REPORT)
+        self.silence([node], LAST_REPORT, RULES.replace_after)
+        return list(self.view.nodes)
+
+    def silence(self, nodes: Sequence[int], since: float, seconds: float) -> float:
+        """These nodes stop reporting while the others go on; the time afterwards."""
+        for node in nodes:
+            self.lead_elsewhere(node)
+            self.view = self.view.without(node)
+        for second in range(1, int(seconds) + 1):
+            self.report(list(self.view.nodes), since + second)
+        return since + seconds

@@ -82,6 +82,8 @@ def test_a_partition_is_ok_degraded_or_rebuilding() -> None:
     assert (shown.state, shown.replicas[2].role) == ("degraded", "log")
     record.change = common_pb2.PartitionRecord.REPLACE
     assert partitions(catalog, reports)[0].state == "rebuilding"
+    record.leaving.append(record.replicas.add(replica=99, node=99, zone="c").replica)
+    assert partitions(catalog, reports)[0].state == "degraded", "the log replica stands in for a silent one"
 
 
 def _status() -> Status:

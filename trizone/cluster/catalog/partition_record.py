@@ -19,8 +19,8 @@ class PartitionState(IntEnum):
 
 
 class MembershipChange(IntEnum):
-    """Why a partition's membership changes: a replica's node is lost, is draining, shares a zone with another voter, or
-    holds more than others in its zone. The numbers are wire values.
+    """Why a partition's membership changes: a replica's node is silent or lost, is draining, shares a zone with another
+    voter, or holds more than others in its zone or than its disk should. The numbers are wire values.
     """
 
     NONE = 0
@@ -94,6 +94,12 @@ class Partition:
         if not self.leaving:
             return self.replicas
         return tuple(place for place in self.replicas if place.replica not in self.leaving)
+
+    @property
+    def replaced(self) -> ReplicaPlace | None:
+        """The full replica that the pending change set out to replace. Abandoned replacements have higher ids."""
+        place = self.replica(min(self.leaving)) if self.leaving else None
+        return None if place is None or place.log_only else place
 
     def is_sealed(self) -> bool:
         """Whether it has split."""

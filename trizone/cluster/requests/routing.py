@@ -183,7 +183,9 @@ class Routes:
     ) -> int:
         """Return the node with the fewest outstanding requests, unless the leader's has only moderately more."""
         best, best_load = leader, leader_load
-        for place in partition.replicas:
+        for place in partition.wanted_voters:  # a leaving replica may get no more entries
+            if place.log_only:
+                continue
             load = loads.get(place.node)
             node_load = len(load.unanswered) if load is not None else 0
             if node_load < best_load and not self._is_avoided(partition.id, place.node, now):

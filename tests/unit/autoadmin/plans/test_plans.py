@@ -105,16 +105,15 @@ def test_a_node_that_returns_takes_its_place_again_while_a_log_replica_stands_in
     assert scene.members_steps(LOST) == [ChangeLeaving(1, (log,))], "before the log replica votes"
 
     scene.vote(1, 3, [*staying, log])
-    scene.view = scene.view.without(lost.node)
-    scene.report(rest, LOST + 4)
-    scene.perform(*scene.members_steps(LOST + 4))
+    now = scene.silence([lost.node], LOST, RULES.replace_after)
+    scene.perform(*scene.members_steps(now))
     full = scene.partition().replicas[-1].replica
-    scene.report([*rest, lost.node], LOST + 4)
-    assert scene.members_steps(LOST + 4) == [ChangeLeaving(1, (log, full))], "before the full one does"
+    scene.report([*rest, lost.node], now)
+    assert scene.members_steps(now) == [ChangeLeaving(1, (log, full))], "before the full one does"
     scene.perform(ChangeLeaving(1, (log, full)))
     scene.vote(1, 7, [*staying, lost.replica])
-    scene.report([*rest, lost.node], LOST + 4)
-    assert scene.members_steps(LOST + 4) == [ReleaseReplicas(1, (log, full), 7)]
+    scene.report([*rest, lost.node], now)
+    assert scene.members_steps(now) == [ReleaseReplicas(1, (log, full), 7)]
 
 
 def test_nothing_is_released_while_it_is_a_member() -> None:

@@ -1,0 +1,131 @@
+"""With the default settings, log replicas stand in for a killed node within seconds, and its return copies nothing."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from tests.simulation.control_plane import test_membership
+from tests.simulation.control_plane.test_membership import log_replicas, run
+from trizone.autoadmin.plans.situation import Situation
+from trizone.storagenode.catch_up import waiting_for
+from trizone.storagenode.snapshots import trimmer
+
+WITHIN_S = 15.0
+
+
+@pytest.fixture(autouse=True)
+def default_replace_after(monkeypatch):
+    monkeypatch.setattr(test_membership, "REPLACE_SECONDS", 300.0)
+
+
+def places(made):
+    return {member.name: sorted(each.replica.replica for each in member.hosted_all()) for member in made.cluster.nodes}
+
+
+def installed(made):
+    running = (member.node.snapshots.installer.installed for member in made.cluster.nodes if member.node)
+    return made.cluster.totals["snapshots installed"] + sum(running)
+
+
+async def stand_in(made, name):
+    """Kill the node, and wait until log replicas vote for all its replicas."""
+    held = len(made.hosted(name))
+    assert held
+    await made.node(name).crash()
+    assert await made.cluster.until(lambda: len(log_replicas(made)) == held, WITHIN_S), made.told()
+
+
+async def away_and_back(made):
+    await made.write(100)
+    await asyncio.sleep(10)
+    before = places(made)
+    await stand_in(made, "node-b")
+    positions = [each.replica.durable for each in log_replicas(made)]
+    await made.write(300)
+    await made.rest()
+    assert all(each.replica.durable > at + 10 for each, at in zip(log_replicas(made), positions, strict=True))
+    made.node("node-b").start()
+    node = made.node("node-b").node
+    assert await made.cluster.until(lambda: made.hosted("node-b") and not waiting_for(node), WITHIN_S)
+    assert await made.cluster.until(lambda: places(made) == before, WITHIN_S), made.told()
+    await made.right()
+    assert installed(made) == 0, "a snapshot was copied"
+
+
+@pytest.mark.slow
+def test_a_log_replica_takes_writes_until_the_node_returns():
+    run((1, 3, 1), away_and_back, seed=1, log_bytes_max=64 << 20)
+
+
+def test_a_log_replica_stands_in_for_an_idle_follower():
+    """No report has changes, so only the silence itself can start a plan."""
+
+    async def story(made):
+        await asyncio.sleep(10)
+        await stand_in(made, next(m.name for m in made.cluster.nodes if m.zone.endswith("b") and not m.leads))
+
+    run((1, 3, 1), story, seed=1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mutant", ["the log is not kept for the silent replica", "the full replica does not wait"])
+def test_a_needless_copy_is_found(mutant, monkeypatch):
+    first_needed = trimmer.first_needed
+    if mutant == "the full replica does not wait":
+        monkeypatch.setattr(Situation, "awaits_return", lambda *_: False)
+    else:
+        monkeypatch.setattr(trimmer, "first_needed", lambda *given: first_needed(*given[:3], bool))
+    with pytest.raises((AssertionError, ValueError)):
+        run((1, 3, 1), away_and_back, seed=1, log_bytes_max=64 << 20)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_writes_on_one_full_replica_and_a_log_replica_survive_the_loss_of_the_full_one(seed):
+    async def story(made):
+        await made.write(100)
+        await asyncio.sleep(10)
+        for name in ("node-b", "node-b2", "node-b3"):
+            if made.hosted(name) and not log_replicas(made):
+                await stand_in(made, name)
+        (partition,) = [each.partition_id for each in log_replicas(made)]
+        await made.node("node-c").crash()
+        position = log_replicas(made)[0].replica.durable
+        for _ in range(40):
+            await made.put(40)
+        assert log_replicas(made)[0].replica.durable > position
+        await asyncio.sleep(20)
+        await made.node("node-a").crash()
+        made.node("node-a").lose_disk()
+        made.node("node-c").start()
+        serves = test_membership.serves(partition)
+        assert await made.cluster.until(lambda: any(map(serves, made.hosted("node-c"))), 30.0), made.told()
+        made.node("node-b").start()
+        await asyncio.sleep(10)
+        await made.check_items()
+
+    run((1, 3, 1), story, seed=seed, log_segment_bytes=16 << 10)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_a_node_that_flaps_while_auto_admin_restarts_copies_nothing(seed):
+    async def story(made):
+        random = made.cluster.random("flaps")
+        await asyncio.sleep(10)
+        before = places(made)
+        for _ in range(8):
+            await made.node("node-b").crash()
+            await made.write(20)
+            await asyncio.sleep(random.uniform(3, 12))
+            if random.random() < 0.3:
+                await made.cluster.auto_admin.crash()
+            made.cluster.start()
+            await asyncio.sleep(random.uniform(0, 3))
+        assert await made.cluster.until(lambda: places(made) == before, 30.0), made.told()
+        await made.right()
+        assert installed(made) == 0
+
+    run((1, 3, 1), story, seed=seed, log_bytes_max=64 << 20)
