@@ -113,6 +113,9 @@ class AutoAdminMetrics(Collector):
         yield _gauge("nodes_silent", "Storage nodes of which nobody hears.", now.nodes_silent)
         yield _gauge("nodes_lost", "Silent storage nodes whose replicas are rebuilt on others.", now.nodes_lost)
         yield _gauge("nodes_draining", "Storage nodes that are to be emptied.", now.nodes_draining)
+        yield _gauge(
+            "nodes_filling", "Storage nodes whose disks are so full that replicas should leave.", now.nodes_filling
+        )
 
 
 def _gauge(name: str, help: str, value: float) -> GaugeMetricFamily:  # noqa: A002

@@ -10,6 +10,7 @@ from trizone.cluster.catalog.convert import node_to_wire
 from trizone.cluster.catalog.record_map import differing, where
 from trizone.cluster.catalog.topology import NodePlace, Partition, PartitionState, Topology
 from trizone.cluster.runtime.cpu import CpuUse
+from trizone.cluster.runtime.disk import Volume
 from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.local_catalog import LocalCatalog
@@ -19,7 +20,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 HEARD_SECONDS = 1.0
 """A node that has answered no beat for longer is not reported as heard."""
 DISK_STEP = 256 * 2**20
-"""Smaller changes in free disk bytes do not trigger a report."""
+"""Smaller changes in free disk bytes do not trigger a report. On a small disk, the step is 1 % of its size."""
 
 
 class ReportDelta(NamedTuple):
@@ -82,6 +83,8 @@ class Reports:
         self._clock = parts.clock
         self._catalog = catalog
         self._space = parts.space
+        self._volume = Volume("", 0)  # as of the last report
+        self._reserve_bytes = parts.settings.disk_reserve_bytes
         self._peers = parts.peers
         self._replicas = parts.replicas
         self._drops: list[tuple[int, int]] = []
@@ -89,7 +92,7 @@ class Reports:
 
     def report(self, news: ReportDelta | None = None) -> node_pb2.Report:
         """The node's current state. With `news`, it includes only the replicas that changed."""
-        cpu = self._cpu()
+        cpu, self._volume = self._cpu(), self._space.volume
         return node_pb2.Report(
             cluster_id=self._identity.cluster_id,
             node=node_to_wire(self._place()),
@@ -98,6 +101,9 @@ class Reports:
             catalog_version=0 if self._catalog.gap else self._catalog.topology.version,
             pid=os.getpid(),
             disk_free=self._space.free,
+            disk_size=self._volume.size,
+            disk_reserve=self._reserve_bytes,
+            disk_id=self._volume.id,
             trash_bytes=self._space.trash_bytes,
             short_of_space=self._space.short,
             encrypted=self._is_encrypted(),
@@ -116,7 +122,8 @@ class Reports:
         """A value that changes whenever there is something new to report."""
         replicas = self.replicas.states()
         space = self._space
-        disk = space.free // DISK_STEP, space.trash_bytes // DISK_STEP, space.short, self._is_encrypted()
+        step = min(DISK_STEP, self._volume.size // 100) or DISK_STEP
+        disk = space.free // step, space.trash_bytes // step, space.short, self._is_encrypted()
         return NodeState((self._catalog.topology.at, self._catalog.gap, disk, self._dropped()), replicas)
 
     def sign_of_life(self) -> node_pb2.Report:

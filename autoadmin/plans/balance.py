@@ -1,17 +1,31 @@
-"""Full replicas are spread over the nodes of a zone: a new node takes its share."""
+"""Spreads full replicas over the nodes of each zone: off filling disks first, then by bytes, and then by count.
+
+The moves come to rest, because no rule undoes an earlier one. Only a move off a filling disk may leave another disk
+with little headroom (disks.py). A move for bytes brings two nodes closer by a minimum step. A move for counts takes a
+partition that is too small to matter, or one that does not widen the gap in bytes. Sizes are recent peaks (view.py).
+"""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator
+from bisect import bisect_left
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
 
 from trizone.autoadmin.catalog.actions import AddReplica
+from trizone.autoadmin.plans.disks import Disks, footprint
 from trizone.autoadmin.plans.members import URGENCY, Budget
 from trizone.autoadmin.plans.situation import Situation
 from trizone.cluster.catalog.topology import MembershipChange, Partition, PartitionState
 
 TOLERATED = 0.2
 """Tolerated imbalance, as a fraction of the larger load. A difference of one is always tolerated."""
+ZONE_BYTES_MIN = 1 << 20
+"""A zone with fewer bytes is balanced by count alone."""
+STEP_MIN = 0.025
+"""A move for bytes must leave its target this share below what its source had."""
+NEGLIGIBLE = 0.02
+"""The partitions that move freely for counts add up to at most this share of a node. It must be below `STEP_MIN`."""
 
 
 def differs(more: int, fewer: int) -> bool:
@@ -20,22 +34,48 @@ def differs(more: int, fewer: int) -> bool:
 
 
 def plan_balance(situation: Situation, budget: Budget) -> Iterator[AddReplica]:
-    """Moves from the fullest to the emptiest usable node of each zone, while they differ too much.
+    """Yield moves within each zone, as far as the repairs have left budget.
 
-    Balancing pauses during repairs, because they change the loads.
+    Only moves off filling disks go on during repairs, or while a node of the zone is away: both distort the loads.
     """
-    if budget.planned or any(each.change in URGENCY and not situation.is_frozen(each) for each in situation.unsteady):
+    zones = [[node.id for node in nodes] for _, nodes in sorted(situation.zones.items()) if len(nodes) > 1]
+    if not zones or budget.rebuilds <= 0:
         return
-    zones: dict[str, list[int]] = {}
-    for node in situation.topology.nodes.values():
-        if node.id in situation.health.usable:
-            zones.setdefault(node.zone, []).append(node.id)
-    if all(len(nodes) == 1 for nodes in zones.values()):
-        return
-    counts = situation.loads + budget.planned
-    moved: set[int] = set()
-    for zone in sorted(zones):
-        yield from _balanced(situation, sorted(zones[zone]), moved, counts, budget)
+    repairs = (each for each in situation.unsteady if each.change in URGENCY and not situation.is_frozen(each))
+    is_repairing = bool(budget.planned) or any(repairs)
+    disks, moved = _disks_after_moves(situation), set[int]()
+    for nodes in zones:
+        usable = [node for node in nodes if node in situation.health.usable]
+        may_level = not is_repairing and usable == nodes
+        if budget.rebuilds > 0 and (any(map(disks.excess, usable)) or (may_level and _is_uneven(situation, nodes))):
+            yield from _Zone(situation, usable, disks, moved).steps(budget, may_level=may_level)
+
+
+def _is_uneven(situation: Situation, nodes: list[int]) -> bool:
+    """Whether the nodes' totals differ. This spares an even zone the pass over all partitions."""
+    counts = [situation.loads[node] for node in nodes]
+    sizes = [sum(situation.seen.nodes[node].sizes.values()) for node in nodes]
+    return differs(max(counts), min(counts)) or (sum(sizes) >= ZONE_BYTES_MIN and differs(max(sizes), min(sizes)))
+
+
+def _footprint(situation: Situation, partition: Partition) -> int:
+    items = max((report.items for report in situation.seen.reports(partition)), default=0)
+    return footprint(situation.seen.size(partition) or 0, items)
+
+
+def _disks_after_moves(situation: Situation) -> Disks:
+    """Return the disks with the replicas that are joining and leaving them."""
+    disks = Disks(situation.seen)
+    for partition in (each for each in situation.unsteady if each.leaving or each.dropping):
+        size, leader = _footprint(situation, partition), situation.leaders.get(partition.id)
+        for place in (each for each in partition.replicas if not each.log_only):
+            if place.replica in partition.leaving:
+                disks.expect(place.node, -size)
+            elif leader is not None and place.replica not in leader.voters:
+                disks.expect(place.node, size)
+        for order in partition.dropping:
+            disks.expect(order.node, -size)
+    return disks
 
 
 def _is_movable(situation: Situation, partition: Partition) -> bool:
@@ -43,49 +83,172 @@ def _is_movable(situation: Situation, partition: Partition) -> bool:
     leader = situation.settled_leader(partition)
     return (
         leader is not None
-        and partition.state is PartitionState.ACTIVE
         and not partition.leaving
         and partition.split is None
         and not situation.is_frozen(partition)
         and {place.replica for place in partition.replicas} == set(leader.voters)
-        and all(situation.is_usable(place) for place in partition.replicas)
+        and all(situation.is_usable(place) and not place.log_only for place in partition.replicas)
         and len({place.zone for place in partition.replicas}) == len(partition.replicas)
     )
 
 
-def _balanced(
-    situation: Situation, nodes: list[int], moved: set[int], counts: Counter[int], budget: Budget
-) -> Iterator[AddReplica]:
-    names = {node: situation.topology.nodes[node].name for node in nodes}
-    targets = [node for node in nodes if node not in situation.short_of_space]
-    while targets and budget.rebuilds > 0:
-        most = max(nodes, key=lambda node: (counts[node], names[node], node))
-        least = min(targets, key=lambda node: (counts[node], names[node], node))
-        if not differs(counts[most], counts[least]):
-            return
-        step = _move(situation, most, least, moved)
-        if step is None or not budget.take(step):
-            return
-        moved.add(step.partition)
-        counts[most] -= 1
-        counts[least] += 1
-        yield step
+@dataclass(frozen=True, eq=False)
+class _Replica:
+    """A movable replica. `size` is its partition's, and `footprint` the disk space that it takes."""
+
+    partition: Partition
+    id: int
+    node: int
+    size: int
+    footprint: int
+    leads: bool
 
 
-def _move(situation: Situation, most: int, least: int, moved: set[int]) -> AddReplica | None:
-    """Pick a partition that is on the source node but not on the target, preferably one led elsewhere."""
-    found = None
-    for partition, place in (
-        (each, place) for each in situation.in_use for place in each.replicas if place.node == most
-    ):
-        if partition.id in moved or not _is_movable(situation, partition):
-            continue
-        if partition.replica_on(least) or any(order.node == least for order in partition.dropping):
-            continue
-        if not situation.has_room(least, partition):
-            continue
-        step = AddReplica(partition.id, least, (place.replica,), MembershipChange.BALANCE)
-        if situation.leaders[partition.id].replica != place.replica:
-            return step
-        found = found or step
-    return found
+class _Move(NamedTuple):
+    replica: _Replica
+    target: int
+
+
+class _Zone:
+    """One planning pass over a zone's usable nodes. `_bytes` and `_counts` are their loads once all moves are done."""
+
+    def __init__(self, situation: Situation, nodes: list[int], disks: Disks, moved: set[int]) -> None:
+        self._situation = situation
+        self._disks = disks
+        self._moved = moved
+        self._nodes = sorted(nodes, key=lambda node: (situation.topology.nodes[node].name, node))
+        self._counts = {node: situation.loads[node] for node in nodes}
+        self._bytes = dict.fromkeys(nodes, 0)
+        self._held: dict[int, list[tuple[Partition, int, int]]] = {node: [] for node in nodes}
+        self._movable: dict[int, list[_Replica]] = {}
+        self._knows_sizes = True
+        for partition in (each for each in situation.in_use if each.state is PartitionState.ACTIVE):
+            for place in partition.wanted_voters:
+                if place.node in self._held and not place.log_only:
+                    size = situation.seen.size(partition)
+                    self._knows_sizes &= size is not None
+                    self._bytes[place.node] += size or 0
+                    self._held[place.node].append((partition, place.replica, size or 0))
+        total = sum(self._bytes.values())
+        self._mean = total / len(nodes)
+        is_small = total < ZONE_BYTES_MIN
+        self._negligible = ZONE_BYTES_MIN if is_small else NEGLIGIBLE * self._mean / max(1, sum(self._counts.values()))
+
+    def steps(self, budget: Budget, *, may_level: bool) -> Iterator[AddReplica]:
+        """Yield moves until the budget is spent or none is left."""
+        while budget.rebuilds > 0:
+            moves = self._off_filling_disk()
+            if not moves and may_level and self._knows_sizes:
+                moves = self._for_bytes() or self._for_counts() or self._exchange()
+            if not 0 < len(moves) <= budget.rebuilds:
+                return
+            for replica, target in moves:
+                step = AddReplica(replica.partition.id, target, (replica.id,), MembershipChange.BALANCE)
+                budget.take(step)
+                self._moved.add(step.partition)
+                for node, sign in ((replica.node, -1), (target, 1)):
+                    self._counts[node] += sign
+                    self._bytes[node] += sign * replica.size
+                    self._disks.expect(node, sign * replica.footprint)
+                yield step
+
+    def _off_filling_disk(self) -> list[_Move]:
+        """Move the replica that is closest to a disk's excess to the lightest node whose disk can take it."""
+        for source in sorted(filter(self._disks.excess, self._nodes), key=self._disks.excess, reverse=True):
+            excess = self._disks.excess(source)
+            for target in sorted(self._nodes, key=self._bytes.__getitem__):
+                if not self._disks.relieves(source, target, 0):
+                    continue
+                able = (each for each in self._free_to_move(source, target) if each.size)
+                if fitting := [each for each in able if self._disks.relieves(source, target, each.footprint)]:
+                    return [_Move(min(fitting, key=lambda each: abs(each.footprint - excess)), target)]
+        return []
+
+    def _for_bytes(self) -> list[_Move]:
+        """Move the replica that is closest to half of the gap between two nodes."""
+        for source, target, gap, step in self._gaps():
+            if fitting := [each for each in self._sizable(source, target) if each.size <= gap - step]:
+                return [_Move(min(fitting, key=lambda each: (abs(gap - 2 * each.size), each.leads)), target)]
+        return []
+
+    def _exchange(self) -> list[_Move]:
+        """Exchange a replica that alone is too large for smaller ones, with a difference close to half of the gap."""
+        for source, target, gap, step in self._gaps():
+            smaller = sorted(self._sizable(target, source), key=lambda each: each.size)
+            options = [
+                (abs(gap - 2 * net), large, returned)
+                for large in (self._sizable(source, target) if smaller else ())
+                for returned in self._selections(smaller, large.size - gap / 2)
+                if step <= (net := large.size - sum(each.size for each in returned)) <= gap - step
+                and self._disks.allows(target, source, sum(each.footprint for each in returned))
+            ]
+            if options:
+                _, large, returned = min(options, key=lambda option: (len(option[2]), option[0]))
+                return [_Move(large, target), *(_Move(each, source) for each in returned)]
+        return []
+
+    def _selections(self, by_size: list[_Replica], wanted: float) -> Iterator[list[_Replica]]:
+        """Yield selections whose sizes add up to about `wanted`, and that can move together with one more replica."""
+        chosen: list[_Replica] = []
+        end = len(by_size)
+        while len(chosen) + 1 < self._situation.rules.rebuilds_at_once:
+            at = bisect_left(by_size, wanted, hi=end, key=lambda each: each.size)
+            yield from ([*chosen, each] for each in by_size[max(0, at - 1) : min(end, at + 1)])
+            if not at:
+                return
+            end = at - 1
+            chosen.append(by_size[end])
+            wanted -= by_size[end].size
+
+    def _for_counts(self) -> list[_Move]:
+        """Move a replica that does not widen the gap in bytes, preferably one that is led elsewhere."""
+        for source, target in self._pairs(self._counts):
+            if differs(self._counts[source], self._counts[target]):
+                limit = max(self._negligible, self._bytes[source] - self._bytes[target])
+                if fitting := [each for each in self._allowed(source, target) if each.size <= limit]:
+                    return [_Move(min(fitting, key=lambda each: each.leads), target)]
+        return []
+
+    def _gaps(self) -> Iterator[tuple[int, int, int, float]]:
+        """Yield (source, target, difference in bytes, minimum step) for the pairs that a move could bring closer."""
+        for source, target in self._pairs(self._bytes):
+            gap, step = self._bytes[source] - self._bytes[target], STEP_MIN * max(self._bytes[source], self._mean)
+            if gap > step:
+                yield source, target, gap, step
+
+    def _pairs(self, loads: Mapping[int, int]) -> list[tuple[int, int]]:
+        """Return (source, target) pairs with the heaviest or the lightest node, if those differ; the widest first."""
+        most = max(reversed(self._nodes), key=loads.__getitem__)
+        short = self._situation.short_of_space
+        targets = [node for node in self._nodes if node not in short and self._disks.allows(most, node, 0)]
+        least = min(targets, key=loads.__getitem__, default=most)
+        if not differs(loads[most], loads[least]):
+            return []
+        pairs = [*((most, node) for node in targets), *((node, least) for node in self._nodes if node != most)]
+        return sorted(pairs, key=lambda pair: loads[pair[1]] - loads[pair[0]])
+
+    def _sizable(self, source: int, target: int) -> list[_Replica]:
+        """The replicas that may move for bytes. They are well above those that move freely for counts."""
+        return [each for each in self._allowed(source, target) if each.size > 2 * self._negligible]
+
+    def _allowed(self, source: int, target: int) -> Iterator[_Replica]:
+        return (
+            each for each in self._free_to_move(source, target) if self._disks.allows(source, target, each.footprint)
+        )
+
+    def _free_to_move(self, source: int, target: int) -> Iterator[_Replica]:
+        """Yield the source's movable replicas of which the target holds no copy, and for which it has room now."""
+        situation = self._situation
+        if source not in self._movable:
+            self._movable[source] = [
+                _Replica(
+                    each, id_, source, size, _footprint(situation, each), situation.leaders[each.id].replica == id_
+                )
+                for each, id_, size in self._held[source]
+                if _is_movable(situation, each)
+            ]
+        for replica in self._movable[source]:
+            partition = replica.partition
+            is_held = partition.replica_on(target) or any(order.node == target for order in partition.dropping)
+            if partition.id not in self._moved and not is_held and situation.has_room(target, partition):
+                yield replica

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Literal, TypeAlias
 
+from trizone.autoadmin.plans.disks import Disks
 from trizone.autoadmin.plans.health import Health, health
 from trizone.autoadmin.plans.view import LeaderSeen, View
 from trizone.cluster.catalog.record_map import totals, where
@@ -141,12 +142,12 @@ class Situation:
     def zones(self) -> dict[str, list[NodePlace]]:
         """The nodes that are neither lost nor draining, by zone.
 
-        Those that can take replicas come first, and the less loaded before the others.
+        Those that can take replicas come first, those with filling disks last among them, and then by load.
         """
         zones, accepting = defaultdict(list), self.health.usable - self.short_of_space
         for node in sorted(
             self.topology.nodes.values(),
-            key=lambda each: (each.id not in accepting, self.loads[each.id], each.name, each.id),
+            key=lambda it: (it.id not in accepting, it.id in self.filling, self.loads[it.id], it.name, it.id),
         ):
             if node.id not in self.health.lost and node.id not in self.health.draining:
                 zones[node.zone].append(node)
@@ -161,6 +162,11 @@ class Situation:
         """Return how much of `rebuilds_at_once` the partition's rebuild takes."""
         leader = self.leaders.get(partition)
         return self.rules.small_share if leader is not None and leader.size <= SMALL_BYTES else 1.0
+
+    @cached_property
+    def filling(self) -> frozenset[int]:
+        """Nodes whose disks are close to full. They get a new replica only if no other node of the zone can."""
+        return Disks(self.seen).filling()
 
     @cached_property
     def absent(self) -> frozenset[int]:
@@ -341,8 +347,9 @@ def choose(
         free = [node for node in situation.topology.nodes.values() if node.id in live_nodes and is_free(node)]
     replaced_zones = {place.zone for place in partition.wanted_voters if place.replica in without}
 
-    def rank(node: NodePlace) -> tuple[bool, int, str, int]:
-        return node.zone not in replaced_zones, situation.loads[node.id] + planned[node.id], node.name, node.id
+    def rank(node: NodePlace) -> tuple[bool, bool, int, str, int]:
+        load = situation.loads[node.id] + planned[node.id]
+        return node.zone not in replaced_zones, node.id in situation.filling, load, node.name, node.id
 
     return [node.id for node in sorted(free, key=rank)]
 

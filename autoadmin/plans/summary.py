@@ -23,6 +23,7 @@ class Summary:
     nodes_lost: int
     nodes_draining: int
     with_log_replica: int = 0
+    nodes_filling: int = 0
 
 
 def summary(situation: Situation) -> Summary:
@@ -37,6 +38,5 @@ def summary(situation: Situation) -> Summary:
         changing += bool(partition.leaving)
         with_log_replica += any(place.log_only for place in wanted)
     health = situation.health
-    return Summary(
-        degraded, sharing, changing, len(health.silent), len(health.lost), len(health.draining), with_log_replica
-    )
+    nodes = len(health.silent), len(health.lost), len(health.draining)
+    return Summary(degraded, sharing, changing, *nodes, with_log_replica, len(situation.filling))

@@ -13,6 +13,8 @@ SILENT_SECONDS = 3.0
 """A node that has not reported for this long (three reports) is not given new replicas."""
 DEAF_SECONDS = 5.0
 """If no node reports for this long, auto-admin assumes that it was cut off and restarts the silence timers."""
+SHRUNK = 0.8
+"""A replica counts with its peak size until it falls below this share of it, so sizes that jitter move nothing."""
 
 
 class LeaderSeen(NamedTuple):
@@ -49,6 +51,8 @@ class NodeSeen:
     replicas: Mapping[int, node_pb2.ReplicaReport] = field(default_factory=dict)
     cpu_busy: float = 0.0
     cpu_spare: float = 0.0
+    sizes: Mapping[int, int] = field(default_factory=dict)
+    """By partition: the recent peak bytes of each replica that has its items, and has not split."""
 
     @property
     def catalog_at(self) -> tuple[int, int]:
@@ -75,7 +79,14 @@ class NodeSeen:
         for partition in report.gone:
             replicas.pop(partition, None)
         leads.update({partition: _led(self.node, each) for partition, each in new.items() if each.role == "leader"})
-        return NodeSeen(report, now, frozenset(report.dropped_replicas), self.since, leads, replicas)
+        sizes = dict(self.sizes) if report.partial else {}
+        for partition in touched:
+            each, peak = replicas.get(partition), self.sizes.get(partition, 0)
+            if each is None or each.log_only or each.lacks_state or each.split.sealed_at:
+                sizes.pop(partition, None)
+            else:
+                sizes[partition] = peak if SHRUNK * peak <= each.size <= peak else each.size
+        return NodeSeen(report, now, frozenset(report.dropped_replicas), self.since, leads, replicas, sizes=sizes)
 
     @property
     def node(self) -> int:
@@ -105,7 +116,8 @@ class View:
         if report.unchanged:
             return self if known is None else self._with(node, known, report, now)
         if not report.partial:
-            known = NodeSeen(report, now, since=now if known is None else known.since)
+            since, sizes = (now, {}) if known is None else (known.since, known.sizes)
+            known = NodeSeen(report, now, since=since, sizes=sizes)
         elif known is None:
             return self  # a delta to a report that this view lacks
         seen = known.with_remote_progress(report, now)
@@ -164,6 +176,11 @@ class View:
         """The latest reports of the partition's replicas."""
         nodes = (self.nodes[place.node] for place in partition.replicas if place.node in self.nodes)
         return [seen.replicas[partition.id] for seen in nodes if partition.id in seen.replicas]
+
+    def size(self, partition: Partition) -> int | None:
+        """The largest recent size of the partition's replicas, as some may lag. None if none has reported one."""
+        nodes = (self.nodes[place.node] for place in partition.replicas if place.node in self.nodes)
+        return max((seen.sizes[partition.id] for seen in nodes if partition.id in seen.sizes), default=None)
 
     def leader_report(self, partition: Partition) -> node_pb2.ReplicaReport | None:
         """The report of the partition's serving leader with the highest epoch."""

@@ -10,7 +10,7 @@ from typing import Final
 
 from trizone.cluster.runtime.ballast import NODE_BALLAST_BYTES_MAX, Ballast, node_ballast_bytes
 from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.disk import Disk, Volume
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.storage.errors import is_out_of_space
@@ -50,6 +50,11 @@ class DiskSpace:
     def trash_bytes(self) -> int:
         """The size of the stores of dropped replicas."""
         return self._stores.trash_bytes
+
+    @property
+    def volume(self) -> Volume:
+        """The file system of the data directory, which may be enlarged at any time."""
+        return self._disk.volume(self._settings.data)
 
     @property
     def is_low(self) -> bool:

@@ -174,6 +174,7 @@ class Scenario(ABC):
             await self.storm.stop_draining(name)
         moving = any(self.storm.counts[kind] for kind in MOVING) or self.cluster.shape.replace_after < REPLACE_SECONDS
         moving |= max(self.cluster.shape.zones) > 2  # log replicas may have stood in
+        moving |= max(self.cluster.shape.zones) > 1 and self.storm.counts["full disk"] > 0
         await self.settled(MOVED_SECONDS if moving else SERVES_AGAIN_SECONDS)
 
     def _keys_are_accepted(self) -> bool:

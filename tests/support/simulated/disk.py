@@ -13,6 +13,8 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Final, TypeAlias
 
+from trizone.cluster.runtime.disk import Volume
+
 SECTOR: Final = 512
 """What a power cut writes in whole or not at all."""
 
@@ -219,6 +221,10 @@ class SimulatedDisk:
     def free(self, path: str) -> int:  # noqa: ARG002
         """Bytes that are left of the capacity."""
         return 1 << 40 if self.capacity is None else max(0, self.capacity - self._used())
+
+    def volume(self, path: str) -> Volume:  # noqa: ARG002
+        """A file system of its own."""
+        return Volume("", 1 << 40 if self.capacity is None else self.capacity)
 
     def boot_id(self) -> str:
         """Differs after every crash of the machine."""

@@ -8,9 +8,16 @@ ones in threads.
 from __future__ import annotations
 
 import errno
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 FULL_ERRORS = frozenset({errno.ENOSPC, errno.EDQUOT})
+
+
+class Volume(NamedTuple):
+    """A file system. `id` is the same for all processes that use it, or empty if that is not known."""
+
+    id: str
+    size: int
 
 
 class File(Protocol):
@@ -82,6 +89,10 @@ class Disk(Protocol):
 
     def free(self, path: str) -> int:
         """Bytes free on the file system of `path`."""
+        ...
+
+    def volume(self, path: str) -> Volume:
+        """The file system of `path`."""
         ...
 
     def boot_id(self) -> str:

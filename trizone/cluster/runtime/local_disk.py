@@ -7,6 +7,7 @@ import os
 import shutil
 import uuid
 
+from trizone.cluster.runtime.disk import Volume
 from trizone.cluster.system.files import FINDER_FILE, allocate, mount_id, sync_data, sync_directory
 from trizone.cluster.system.kernel import kernel_boot_id
 
@@ -110,6 +111,12 @@ class LocalDisk:
         """Bytes that an ordinary user may still fill."""
         status = os.statvfs(path)
         return status.f_bavail * status.f_frsize
+
+    def volume(self, path: str) -> Volume:
+        """The size excludes the blocks that are reserved for root. Containers on one machine share the boot id."""
+        status = os.statvfs(path)
+        blocks = status.f_blocks - status.f_bfree + status.f_bavail
+        return Volume(f"{kernel_boot_id() or os.uname().nodename}/{os.stat(path).st_dev}", blocks * status.f_frsize)
 
     def boot_id(self) -> str:
         """Where a sandbox hides the kernel's id, every process counts as a new boot."""

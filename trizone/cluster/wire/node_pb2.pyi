@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Report(_message.Message):
-    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "short_of_space", "encrypted", "has_key_service", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level", "resumes", "stamp")
+    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "disk_size", "disk_reserve", "disk_id", "short_of_space", "encrypted", "has_key_service", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level", "resumes", "stamp")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
@@ -17,6 +17,9 @@ class Report(_message.Message):
     PID_FIELD_NUMBER: _ClassVar[int]
     DISK_FREE_FIELD_NUMBER: _ClassVar[int]
     TRASH_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DISK_SIZE_FIELD_NUMBER: _ClassVar[int]
+    DISK_RESERVE_FIELD_NUMBER: _ClassVar[int]
+    DISK_ID_FIELD_NUMBER: _ClassVar[int]
     SHORT_OF_SPACE_FIELD_NUMBER: _ClassVar[int]
     ENCRYPTED_FIELD_NUMBER: _ClassVar[int]
     HAS_KEY_SERVICE_FIELD_NUMBER: _ClassVar[int]
@@ -39,6 +42,9 @@ class Report(_message.Message):
     pid: int
     disk_free: int
     trash_bytes: int
+    disk_size: int
+    disk_reserve: int
+    disk_id: str
     short_of_space: bool
     encrypted: bool
     has_key_service: bool
@@ -53,7 +59,7 @@ class Report(_message.Message):
     supported_level: int
     resumes: bool
     stamp: bytes
-    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., short_of_space: bool = ..., encrypted: bool = ..., has_key_service: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: bool = ..., stamp: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: bool = ..., encrypted: bool = ..., has_key_service: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: bool = ..., stamp: _Optional[bytes] = ...) -> None: ...
 
 class RollCall(_message.Message):
     __slots__ = ("cluster_id", "node", "stamp", "name", "failure", "others", "is_waiting", "replaced")
