@@ -124,7 +124,7 @@ class NodeEvents:
 
     def install(self, hosted: HostedReplica) -> None:
         """Get a snapshot for the replica from its leader."""
-        if not self._participants.will_endow(hosted):
+        if hosted.restoring is None and not self._participants.will_endow(hosted):
             self._installer.install(hosted)
 
     def damaged(self, hosted: HostedReplica, fault: Damage, reason: str) -> None:

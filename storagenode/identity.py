@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
 
@@ -34,6 +35,8 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     incarnation: int
     accepted_losses: int = 0
     """How often an operator has let the node go on after it lost data."""
+    keeps_checkpoints: bool = False
+    """Older releases write to stores without regard for their checkpoints. Their first step removes this field."""
 
     def counted(self, log_flushes: int) -> int:
         """The node's count of flushes. An accepted loss lifts it above all that witnesses have heard."""
@@ -56,10 +59,12 @@ class DowngradeGuard:
                 self.is_set = True
 
 
-def start_identity(disk: Disk, directory: str, cluster_id: str, random: RandomSource) -> Identity:
+def start_identity(
+    disk: Disk, directory: str, cluster_id: str, random: RandomSource, forget_checkpoints: Callable[[], None]
+) -> Identity:
     """The identity for this start, already durable: a new node on an empty directory, else the same node once more.
 
-    Raises IdentityError.
+    Calls `forget_checkpoints` first if an older release ran last. Raises IdentityError.
     """
     disk.make_directory(directory)
     content = read_file(disk, f"{directory}/{FILE_NAME}")
@@ -72,6 +77,9 @@ def start_identity(disk: Disk, directory: str, cluster_id: str, random: RandomSo
         identity = Identity(cluster_id, random_id(random), 1)
     else:
         identity = _next(directory, content, cluster_id)
+        if not identity.keeps_checkpoints:
+            forget_checkpoints()
+    identity = msgspec.structs.replace(identity, keeps_checkpoints=True)
     _write(disk, directory, identity, is_encrypted=_is_encrypted(content))
     return identity
 
@@ -80,7 +88,9 @@ def accept_loss(disk: Disk, directory: str, cluster_id: str) -> None:
     """Let a stopped node start although it has forgotten flushes. Raises IdentityError, OSError."""
     content = read_file(disk, f"{directory}/{FILE_NAME}") or b""
     last = _next(directory, content, cluster_id)
-    lifted = Identity(cluster_id, last.node, last.incarnation + FORGOTTEN_STARTS_MAX, last.accepted_losses + 1)
+    lifted = msgspec.structs.replace(
+        last, incarnation=last.incarnation + FORGOTTEN_STARTS_MAX, accepted_losses=last.accepted_losses + 1
+    )
     _write(disk, directory, lifted, is_encrypted=_is_encrypted(content))
     with closing(FlushCounts(disk, directory)) as counts:
         counts.mark(0, 0)
@@ -105,4 +115,4 @@ def _next(directory: str, content: bytes, cluster_id: str) -> Identity:
         raise IdentityError(
             f"{directory} belongs to cluster {owner}, and this process was started for cluster {cluster_id}."
         )
-    return Identity(cluster_id, last.node, last.incarnation + 1, last.accepted_losses)
+    return Identity(cluster_id, last.node, last.incarnation + 1, last.accepted_losses, last.keeps_checkpoints)

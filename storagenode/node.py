@@ -10,7 +10,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from random import Random
 from typing import Any
@@ -83,6 +83,7 @@ from trizone.storagenode.starting import open_log, when_there_is_room
 from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import stop_files
+from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Stores
@@ -110,6 +111,9 @@ class Seams:
     search_threads: int = 1
     counts_executor: BlockingExecutor | None = None
     """Syncs the counts of flushes beside the log. Votes wait for it, so it must not share a thread with long work."""
+    checkpoints: Schedule = field(default_factory=Schedule)
+    restored_at_start_bytes: int = 32 << 20
+    """Snapshots beyond this sum are restored while the node serves."""
 
 
 class StorageNode:
@@ -169,7 +173,7 @@ class StorageNode:
     def _recover(self) -> None:
         settings, seams = self.settings, self._seams
         disk, data = seams.disk, settings.data
-        self.identity = start_identity(disk, data, settings.cluster_id, seams.random)
+        self.identity = start_identity(disk, data, settings.cluster_id, seams.random, seams.stores.forget_checkpoints)
         self._guard = DowngradeGuard(disk, data, self.identity)
         self._counts = FlushCounts(None if settings.ephemeral else disk, data)
         self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores, self._counts)
@@ -327,7 +331,7 @@ class StorageNode:
         settings, clock, topology, is_busy = self.settings, self.clock, parts.topology, self.load.is_busy
         self.calls = RequestExecutor(self.transport, PushedCatalog(topology), clock, settings.cluster_id)
         self.snapshots = Snapshots(parts, is_busy, lambda: self.requests)
-        self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, lambda: self.requests)
+        self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, lambda: self.requests, self._seams.checkpoints)
         self.feeds = Feeds(parts, self.calls, self.report_soon, is_busy, self._lacks_space)
         self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)
         self.encrypting = Encrypting(parts, self.snapshots, self.splits.copies)
@@ -393,7 +397,9 @@ class StorageNode:
         )
         saving = seams.log_executor if settings.ephemeral else seams.executor  # without syncs, it needs no thread
         writer = CatalogWriter(seams.disk, settings.data, self.space, saving, clock)
-        self.registry: Replicas = Replicas(parts, self._context, self._events, self.timing, self._random, writer.saved)
+        self.registry: Replicas = Replicas(
+            parts, self._context, self._events, self.timing, self._random, writer.saved, seams.restored_at_start_bytes
+        )
         self._catalog_updates = CatalogUpdates(
             parts, self._catalog, self.registry, writer, self.meters, self.splits.coordinator, readers, self.session
         )

@@ -28,6 +28,8 @@ SCAN_SECONDS = 0.9
 def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
     """The first reason for which the replica does not work."""
     replica, state = hosted.replica, hosted.health.state
+    if hosted.restoring is not None:
+        return ReplicaProblem.REPLAYING
     problems = {
         ReplicaProblem.STRANDED: state is HealthState.STRANDED,
         ReplicaProblem.REPAIRING: state is HealthState.REPAIRING,
@@ -70,8 +72,14 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
         locked=hosted.locked,
         split=_split_report(hosted),
         trouble=problem_of(hosted),
-        trouble_detail="; ".join(filter(None, (hosted.health.reason, hosted.health.blocking_reason))),
+        trouble_detail=_detail(hosted),
     )
+
+
+def _detail(hosted: HostedReplica) -> str:
+    if hosted.restoring is not None:
+        return "its store is being restored from its snapshot"
+    return "; ".join(filter(None, (hosted.health.reason, hosted.health.blocking_reason)))
 
 
 def _split_report(hosted: HostedReplica) -> node_pb2.SplitReport | None:

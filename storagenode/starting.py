@@ -14,10 +14,12 @@ from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.storagenode.health_file import load_healths, save_healths
 from trizone.storagenode.identity import Identity
 from trizone.storagenode.log.errors import LogBroken, LogContradicted, LogCorrupt, LogError, LogForgotten, LogFull
 from trizone.storagenode.log.node_log import NodeLog, Recovered
 from trizone.storagenode.log.segments import has_log
+from trizone.storagenode.replicas.health import WHOLE, after_restart
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.errors import StoreFull, is_out_of_space
@@ -34,7 +36,7 @@ _log = logging.getLogger(__name__)
 def open_log(
     disk: Disk, settings: StorageNodeSettings, identity: Identity, stores: Stores, counts: FlushCounts
 ) -> tuple[NodeLog, Recovered, LastStop]:
-    """Read the shutdown markers, discard untrusted stores, and recover the log. Raises LogError, OSError."""
+    """Read the shutdown markers, recover the log, and roll back untrusted stores. Raises LogError, OSError."""
     data = settings.data
     if identity.incarnation > 1 and stores.existing() and not has_log(disk, f"{data}/log"):
         # A fresh log would forget the votes of replicas that are still members.
@@ -64,12 +66,23 @@ def open_log(
     if recovered.torn is not None:
         _log.warning("the log ended with a flush that a power cut interrupted, which is dropped")
     try:
+        if stop is LastStop.MACHINE_CRASHED:
+            _require_replay(disk, data, recovered)
         stop_files.record_running(disk, data)
         stop_files.count_start(disk, data, stop)
     except BaseException:
         log.close()
         raise
     return log, recovered, stop
+
+
+def _require_replay(disk: Disk, data: str, recovered: Recovered) -> None:
+    """Durably note that no store serves before it has applied its log, even if this process is killed."""
+    healths = load_healths(disk, data)
+    for found in recovered.replicas.values():
+        end = (found.epochs[-1][0] if found.epochs else found.snapshot_epoch, found.last_position)
+        healths[found.replica] = after_restart(healths.get(found.replica, WHOLE), end)
+    save_healths(disk, data, healths)
 
 
 async def when_there_is_room(

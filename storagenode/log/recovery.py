@@ -11,8 +11,8 @@ Three rules classify an incomplete frame.
 Damage to the last frames can look like rule 2 or 3. The node tells them apart by its count of flushes, which it keeps
 outside the log (`trizone.cluster.flush_counts`).
 
-After a machine crash, every segment is read and verified. Otherwise full segments are indexed from their summaries
-(`summary.py`), and damage in them is detected on a later read.
+Full segments are indexed from their summaries (`summary.py`), and damage in them is detected on a later read. That
+holds after a power cut too: a summary has a checksum, and is written only once its segment is durable.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ def scan(segments: Segments, *, machine_crashed: bool) -> Scan:
         if found.segment and number != found.segment + 1:
             raise LogCorrupt(found.segment + 1, 0, "the file is missing")
         found.index.spill(found.segment)
-        if number != numbers[-1] and not machine_crashed and _scan_summary(segments, number, found):
+        if number != numbers[-1] and _scan_summary(segments, number, found):
             continue
         data = _read(segments, number)
         found.bytes_read += len(data)

@@ -36,6 +36,7 @@ from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.storage.errors import DAMAGE, StoreFull, is_of_system, is_out_of_space
 from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.snapshot_folder import Snapshot
 from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary, restore_state
 from trizone.storagenode.storage.stop_files import discard_unsynced
 from trizone.storagenode.storage.store import Store, StoreBroken, StoreError
@@ -84,8 +85,10 @@ class Replicas:
         timing: Timing,
         random: Random,
         before_drop: Callable[[], Awaitable[object]],
+        restorable_bytes: int,
     ) -> None:
-        """`before_drop` is awaited before a replica is dropped."""
+        """`before_drop` is awaited before a replica is dropped. `recover` restores snapshots of
+        `restorable_bytes` in all, and leaves the others to `upkeep.restoring`."""
         self._directory = parts.replicas
         self._context = context
         self._events = events
@@ -100,6 +103,7 @@ class Replicas:
         self._topology = parts.topology
         self._before_drop = before_drop
         self._opening = TurnLimit(OPENS_PER_TURN)
+        self._restorable_bytes = restorable_bytes
         self.young = YoungStores(context.clock, context.space)
 
     # --- from disk ---
@@ -120,8 +124,28 @@ class Replicas:
         young = place is None or topology.partition(place.parent) is not None  # not listed yet, or its parent still is
         store = self._open_store(found.partition, found.replica)
         is_lost, saved = not store.applied().position, self._context.health_file.saved.get(found.replica, WHOLE)
+        postponed: list[Snapshot] = []
+
+        def postpones(snapshot: Snapshot) -> bool:
+            """Splits and repairs need the state, or the knowledge that there is none, from the start."""
+            is_needed = young or saved.is_damaged or place is None or place.split is not None or bool(place.children)
+            is_too_old = snapshot.position < summary.first_position - 1
+            if is_needed or is_too_old or snapshot.manifest.size <= self._restorable_bytes:
+                self._restorable_bytes -= snapshot.manifest.size
+            else:
+                postponed.append(snapshot)
+            return bool(postponed)
+
         try:
-            restore_state(self._snapshots, self._stores, found, summary.first_position, store, may_be_new_child=young)
+            restore_state(
+                self._snapshots,
+                self._stores,
+                found,
+                summary.first_position,
+                store,
+                may_be_new_child=young,
+                postpones=postpones,
+            )
             hosted = self._add(found.partition, found.replica, place, origin, store)
         except BaseException as error:
             store.close()
@@ -135,8 +159,11 @@ class Replicas:
             hosted = self._add(
                 found.partition, found.replica, place, origin, self._open_store(found.partition, found.replica)
             )
+        if postponed:
+            hosted.restoring = postponed[0]
+            hosted.lose_state()
         log = hosted.replica.log
-        hosted.set_health(after_restart(saved, (log.last_epoch, log.last_position) if is_lost else None))
+        hosted.set_health(after_restart(saved, (log.last_epoch, log.last_position) if is_lost or postponed else None))
 
     def finish_drops(self, orders: Iterable[tuple[int, int]]) -> None:
         """Remove the files of each (partition, replica) whose drop a crash interrupted. Blocks."""
@@ -385,6 +412,9 @@ class Replicas:
                 with suppress(StoreFull):  # the next start applies the log again
                     hosted.store.persist()
                 hosted.store.sync()
+                if (checkpoints := hosted.store.checkpoints) is not None and not checkpoints.is_current:
+                    with suppress(StoreFull):
+                        checkpoints.begin()()
             except StoreError as error:
                 hosted.store.close()
                 raise discard_unsynced(self._stores, hosted.partition_id, hosted.replica.replica, error) from error

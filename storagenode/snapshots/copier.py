@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -32,8 +32,6 @@ from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
 from trizone.storagenode.storage.stop_files import discard_unsynced
 from trizone.storagenode.storage.store import Restoration, Store, StoreBroken, StoreCopy, StoreError, StoreFull
 
-SYNC_INTERVAL_S: Final = 3600.0
-"""How often each store is synced."""
 COMPACT_BYTES: Final = 16 << 20
 """A store is compacted only if that frees more than this."""
 CATCH_UP_ROUNDS: Final = 1000
@@ -66,9 +64,8 @@ class SnapshotCopier:
         self.taken = 0
         self.last_taken_at: float | None = None
         self.compacted = 0
-        # By partition: the log's count of appended bytes at the last snapshot, and the time of the last sync.
+        # By partition: the log's count of appended bytes at the last snapshot.
         self._log_bytes_at_snapshot: dict[int, int] = parts.replicas.notes()
-        self._synced_at: dict[int, float] = parts.replicas.notes()
 
     def logged_since(self, partition: int) -> int:
         """Return the bytes that the partition has logged since its last snapshot, or since the node started."""
@@ -200,19 +197,8 @@ class SnapshotCopier:
         if not hosted.health.may_take_snapshots:
             raise RowsDamaged(hosted.health.reason)
 
-    async def sync_one_overdue(self, replicas: Iterable[HostedReplica]) -> None:
-        """Sync one store that has not been synced for an hour, so that a failing file system is noticed early."""
-        now = self._clock.boottime()
-        for hosted in (each for each in replicas if not each.replica.lacks_state):  # its store may be swapped
-            if now - self._synced_at.setdefault(hosted.partition_id, now) > SYNC_INTERVAL_S:
-                async with self.bulk:
-                    if not hosted.dropped:
-                        await self._sync(hosted)
-                return
-
     async def _sync(self, hosted: HostedReplica) -> None:
         """Sync the store. If that fails, discard it and raise, so that the next start rebuilds it."""
-        self._synced_at[hosted.partition_id] = self._clock.boottime()
         try:
             await self._executor.run(hosted.store.sync)
         except (StoreBroken, StoreFull) as error:  # after a failed sync the kernel may have dropped the pages
@@ -222,7 +208,9 @@ class SnapshotCopier:
             discard = partial(discard_unsynced, self._stores, hosted.partition_id, hosted.replica.replica, error)
             raise await self._executor.run(discard) from error
 
-    async def restore(self, hosted: HostedReplica, snapshot: Snapshot) -> tuple[Restoration, Store]:
+    async def restore(
+        self, hosted: HostedReplica, snapshot: Snapshot, *, verifies: bool = True
+    ) -> tuple[Restoration, Store]:
         """Build a store from a snapshot at the node's rate limit, and verify its rows if the keys are at hand.
 
         Returns the new store with its `Restoration`, which the caller must place or discard. The replica's current
@@ -246,7 +234,8 @@ class SnapshotCopier:
                 store.keys.learn_stored(row)
                 hosted.lock_if_keyless()
             with contextlib.suppress(StoreLocked):  # its chunks were checked, and the scrub checks its rows later
-                await require_whole(store, self._executor, self.pace.take)
+                if verifies:
+                    await require_whole(store, self._executor, self.pace.take)
             return restoration, store
         except BaseException:  # including cancellation: a store left open cannot be recreated
             restoration.discard()

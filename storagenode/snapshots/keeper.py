@@ -2,7 +2,7 @@
 
 All partitions of a node share one log, which is trimmed by whole segments, and only where snapshots cover it. The node
 runs `SnapshotKeeper.run` as a background loop. `copier` takes the snapshots, and `trimmer` trims the log. The same loop
-compacts and syncs stores, and lets leaders poll the followers that are waiting for a snapshot.
+compacts stores, and lets leaders poll the followers that are waiting for a snapshot.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ class SnapshotKeeper:
                 await self._maintain()
 
     async def _maintain(self) -> None:
-        """Take every snapshot that is due and trim the log. Then compact stores and sync one, if any needs it."""
+        """Take every snapshot that is due and trim the log. Then compact stores, if any needs it."""
         self._trimmer.refresh()
         self._observe()
         paying = deque(self._paying())
@@ -109,7 +109,6 @@ class SnapshotKeeper:
             self._poll_followers()
         segment = self._log.current_segment
         await self._compactor.compact(until=lambda: self._was_asked.is_set() or self._log.current_segment > segment)
-        await self._copier.sync_one_overdue(self._replicas)
 
     async def _take(self, hosted: HostedReplica) -> None:
         taken = await self._copier.take(hosted)

@@ -28,8 +28,6 @@ from trizone.storagenode.storage.integrity.verified_reads import Row, Transactio
 from trizone.storagenode.storage.piped import Piped
 from trizone.storagenode.storage.store import Applied, ReadInterrupted, StoreBroken, StoreError
 
-DATA_FILE: Final = "data.mdb"
-"""LMDB's name for the one file of an environment."""
 PACKED_MAGIC: Final = b"TzR\x01"
 """Ends in the version of the format."""
 BLOCK_ROWS: Final = 32

@@ -10,22 +10,24 @@ from __future__ import annotations
 import errno
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from typing import Any, Final, TypeVar
 
 import lmdb
 
 from trizone.cluster.runtime.allocator import separate_mappings
+from trizone.cluster.runtime.disk import Disk
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
+from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, META_PAGES
 from trizone.storagenode.storage.errors import StoreFull
 from trizone.storagenode.storage.integrity.verified_reads import Transaction, Verify, require_absent
-from trizone.storagenode.storage.lmdb_copy import DATA_FILE, LmdbCopy, write_packed
+from trizone.storagenode.storage.lmdb_copy import LmdbCopy, write_packed
 from trizone.storagenode.storage.map_size import GROWTH, has_address_space, wanted_map_bytes
 from trizone.storagenode.storage.single_pages import RoomAhead
 from trizone.storagenode.storage.store import Applied, ReadInterrupted, Space, StoreBroken
 
-META_PAGES: Final = 2
 _NO_ROOM: Final = (errno.ENOSPC, errno.EDQUOT, errno.ENOMEM)
 
 T = TypeVar("T")
@@ -58,6 +60,17 @@ class Environment:
         self._copies: list[LmdbCopy] = []
         self._scans: set[object] = set()
         self._syncing = threading.Lock()
+        self.checkpoints: Checkpoints | None = None
+        self._checkpoints_seen = 0
+
+    def keep_checkpoints(self, disk: Disk, folder: str) -> Checkpoints:
+        """Allow checkpoints, now that the file is a replica's own in `folder`. Resume them before any write."""
+        self.checkpoints = Checkpoints(disk, folder, self._page_bytes, self._committed, self._pin)
+        return self.checkpoints
+
+    def _pin(self) -> lmdb.Transaction[bytes]:
+        with _lmdb_errors():
+            return self._begin()
 
     def get(self, key: bytes, verify: Verify) -> bytes | None:
         """The value of one row, or its proved absence. Gets share a read transaction until the next write."""
@@ -94,6 +107,15 @@ class Environment:
 
         `change` must read through its transaction, not with `get`.
         """
+        try:
+            return self._write(change, end_scans)
+        except StoreFull:
+            if self.checkpoints is None or not self.checkpoints.is_pinning or self.checkpoints.is_current:
+                raise
+        self.checkpoints.revoke()  # its pages may be enough
+        return self._write(change, end_scans)
+
+    def _write(self, change: Callable[[lmdb.Transaction[bytes]], T], end_scans: Callable[[], None]) -> T:
         with _lmdb_errors():
             file_bytes = self._file_bytes()
             self._room.keep(file_bytes)
@@ -129,6 +151,8 @@ class Environment:
         """Make everything durable."""
         with _lmdb_errors(), self._syncing:
             self._lmdb.sync(True)
+        if self.checkpoints is not None:
+            self.checkpoints.sync_names()
 
     def space(self) -> Space:
         """The file up to its last page, and the pages of its tree."""
@@ -142,6 +166,8 @@ class Environment:
         self._end_copies("the store was closed")
         self._end_reading()
         self._room.close()
+        if self.checkpoints is not None:
+            self.checkpoints.close()
         with self._syncing:
             _closing.add(self._syncing)
             try:
@@ -159,6 +185,8 @@ class Environment:
                 self._end_copies(f"a write was aborted ({error})")
                 raise
         self._committed = self._lmdb.info()["last_txnid"]
+        if self.checkpoints is not None:
+            self.checkpoints.newest = self._committed
         return result
 
     def _begin(self) -> lmdb.Transaction[bytes]:
@@ -183,10 +211,17 @@ class Environment:
 
     def _grow_if_idle(self, file_bytes: int) -> None:
         size = wanted_map_bytes(self.map_bytes, file_bytes)
-        if size == self.map_bytes or self._scans or self._syncing.locked():
+        if not self._is_cheap_to_unpin() or size == self.map_bytes or self._scans or self._syncing.locked():
             return
         if all(copy.closed for copy in self._copies) and has_address_space(size):
             self._resize(size)
+
+    def _is_cheap_to_unpin(self) -> bool:
+        """A resize syncs a pinned store on the writer's thread, so it waits until a checkpoint has just done most."""
+        if self.checkpoints is None or not self.checkpoints.is_pinning:
+            return True
+        seen, self._checkpoints_seen = self._checkpoints_seen, self.checkpoints.taken
+        return seen != self._checkpoints_seen or self.checkpoints.is_current
 
     def _grow_now(self, end_scans: Callable[[], None]) -> None:
         size = GROWTH * self.map_bytes
@@ -198,7 +233,7 @@ class Environment:
 
     def _resize(self, size: int) -> None:
         self._end_reading()
-        with self._syncing:
+        with nullcontext() if self.checkpoints is None else self.checkpoints.unpinned(), self._syncing:
             self.map_bytes = size
             self._scans.clear()
             self._lmdb.set_mapsize(size)

@@ -9,13 +9,14 @@ from typing import Final
 
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
+from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
-from trizone.storagenode.storage.lmdb_copy import DATA_FILE, PACKED_MAGIC, Unpacker
+from trizone.storagenode.storage.lmdb_copy import PACKED_MAGIC, Unpacker
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.single_pages import write_pages
-from trizone.storagenode.storage.store import Store, StoreBroken
+from trizone.storagenode.storage.store import Store, StoreBroken, StoreError
 
 RESTORED_FILE: Final = "restored.mdb"
 SYNC_BYTES: Final = 1 << 20
@@ -25,7 +26,7 @@ _LOCK_SUFFIX: Final = "-lock"
 class LmdbRestoration:
     """Builds a new environment file beside the current one, then renames it into place.
 
-    Open handles keep the old file. Nothing here has to survive a machine crash.
+    Open handles keep the old file. The store has no checkpoint afterwards, so nothing here has to survive a power cut.
     """
 
     def __init__(
@@ -87,6 +88,11 @@ class LmdbRestoration:
         assert isinstance(into, LmdbStore)
         file = f"{self._folder}/{DATA_FILE}"
         self._disk.make_directory(self._folder)  # a store that is still in memory has none
+        if into.checkpoints is not None:
+            try:
+                into.checkpoints.revoke()  # a power cut must not pair its record with the new file
+            except StoreError as error:
+                raise error.__cause__ or error from None
         self._disk.rename(self._path, file)
         into.swap(self._store, file)
 

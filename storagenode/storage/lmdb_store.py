@@ -1,8 +1,8 @@
 """Implements a partition replica's store (`store.Store`) in an LMDB environment of its own.
 
 The store is one sorted map of rows, whose kinds `layout` defines. Commits are not synced. After a killed process the
-environment is intact, and the log is replayed from its applied position. After a crash of the machine it is thrown away
-(`storage/stop_files.py`).
+environment is intact, and the log is replayed from its applied position. After a crash of the machine it returns to its
+checkpoint (`storage.checkpoints`), or is thrown away if it has none.
 
 LMDB has no checksums, so three checks guard against rows that damage hides. A read verifies the rows beside its key or
 range (`integrity.verified_reads`). *Tallies*, sums over small groups of rows other than items, prove that a group is
@@ -24,6 +24,7 @@ import lmdb
 from trizone.cluster.runtime.disk import Disk
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ENCRYPTED_KINDS, UNREADABLE, ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.integrity import tallies
@@ -73,6 +74,7 @@ class LmdbStore:
         is_file: bool = False,
         later_on: Disk | None = None,
         syncs: bool = True,
+        disk: Disk | None = None,
     ) -> None:
         """Open the store at `path`, or create it in an existing folder.
 
@@ -80,7 +82,8 @@ class LmdbStore:
         - `copied`: `path` is a file, the copy of some replica's store of the same partition; it becomes this replica's.
         - `is_file`: `path` is a file, not a folder.
         - `later_on`: the store begins empty and in memory, and creates its folder on this disk when it has to.
-        - `syncs`: if False, `sync` does nothing.
+        - `syncs`: if False, `sync` does nothing, and there are no checkpoints.
+        - `disk`: the store is a replica's own, and has checkpoints on this disk.
 
         Raises StoreBroken if it is damaged or another replica's, and StoreUnknown if a newer version of Trizone wrote
         it.
@@ -91,11 +94,13 @@ class LmdbStore:
             else MemoryEnvironment(later_on, path)
         )
         self._syncs = syncs
-        self._unsynced_folder = None if later_on is None else (later_on, path)  # `sync` must sync it once
+        self._disk = (disk or later_on) if syncs else None
+        self.checkpoints: Checkpoints | None = None
         self._walk_lock = threading.Lock()  # held while a slice of a walk runs in another thread
         self._sum = RowSum()
         self.keys, self.encrypted = ReplicaKeys(), False
         try:
+            self._keep_checkpoints(path)
             self.encrypted = self._raw_meta_row(layout.ENCRYPTION_KEY) is not None
             self._claim(partition, replica, copied=copied)
             self._applied = self._load_applied()
@@ -278,21 +283,18 @@ class LmdbStore:
         """Return the LMDB environment, after moving a store that is still in memory to the disk."""
         if isinstance(self._environment, MemoryEnvironment):
             self._environment = self._environment.to_disk(FIRST_MAP_BYTES)
+            self._keep_checkpoints(self._environment.path)
         return self._environment
+
+    def _keep_checkpoints(self, folder: str) -> None:
+        if self._disk is not None and isinstance(self._environment, Environment):
+            self.checkpoints = self._environment.keep_checkpoints(self._disk, folder)
+            self.checkpoints.resume()
 
     def sync(self) -> None:
         """Make everything on the disk durable."""
-        if not self._syncs or isinstance(self._environment, MemoryEnvironment):
-            return
-        self._environment.sync()
-        if self._unsynced_folder is not None:
-            disk, path = self._unsynced_folder
-            try:
-                disk.sync_directory(path)
-                disk.sync_directory(path.rpartition("/")[0])
-            except OSError as error:
-                raise StoreBroken(str(error)) from error
-            self._unsynced_folder = None
+        if self._syncs and isinstance(self._environment, Environment):
+            self._environment.sync()
 
     def space(self) -> Space:
         """Return the size of the file up to its last page, and that of the pages in use."""
@@ -309,6 +311,7 @@ class LmdbStore:
         self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
         self.encrypted = other.encrypted
         self._on_disk().renamed(file)
+        self._keep_checkpoints(file.rpartition("/")[0])
 
     def close(self) -> None:
         """Close without syncing. This ends copies, and waits for a running sync or slice of a walk."""

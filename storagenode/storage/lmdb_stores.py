@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Callable
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
 from trizone.cluster.runtime.lmdb_structure import structural_damage
 from trizone.storagenode.storage.begun_stores import BegunStores
+from trizone.storagenode.storage.checkpoints.record import remove_record, roll_back
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.lmdb_restoration import RESTORED_FILE, LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -36,10 +38,10 @@ class LmdbStores:
             self._disk.make_directory(path)
             self._disk.sync_directory(self._directory)
         allocate_lock_file(self._disk, path)
-        store = LmdbStore(path, partition, replica, syncs=self._syncs)
+        store = LmdbStore(path, partition, replica, syncs=self._syncs, disk=self._disk)
         try:
             self._disk.sync_directory(path)
-        except OSError:
+        except BaseException:
             store.close()
             raise
         return store
@@ -80,6 +82,20 @@ class LmdbStores:
     def structural_damage(self, partition: int, replica: int) -> str:
         """The first fault in a closed store's pages, or empty."""
         return structural_damage(self._path(partition, replica))
+
+    def roll_back(self, partition: int, replica: int) -> bool:
+        """Return a closed store to its checkpoint; False if it has none, or the disk cannot read it."""
+        try:
+            return roll_back(self._disk, self._path(partition, replica))
+        except OSError as error:
+            if error.errno != errno.EIO:
+                raise
+            return False
+
+    def forget_checkpoints(self) -> None:
+        """Durably remove the checkpoints of all stores, which are closed."""
+        for ids in self.existing():
+            remove_record(self._disk, self._path(*ids))
 
     def clear_staged(self) -> None:
         """Delete the staged and partly restored stores that an earlier process left."""

@@ -10,6 +10,7 @@ from itertools import chain
 from typing import Final
 
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, load_sum, row_hash
 from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, StoreError, WriteBatch
@@ -19,6 +20,8 @@ _ROW: Final = struct.Struct("<II")
 
 class MemoryStore:
     """A sorted map. It survives `close`, as an environment's pages survive a killed process."""
+
+    checkpoints: Checkpoints | None = None
 
     def __init__(self) -> None:
         self._rows: dict[bytes, bytes] = {}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 
 from trizone.replication.log import LogSummary
 from trizone.replication.membership import UNKNOWN, Membership
@@ -48,11 +49,12 @@ def restore_state(
     store: Store,
     *,
     may_be_new_child: bool = False,
+    postpones: Callable[[Snapshot], bool] = lambda _: False,
 ) -> None:
     """Restore a replica's store from a snapshot that reaches at least the start of its log. Blocks.
 
-    Without such a snapshot, the replica starts without state and serves nothing until its leader sends one. Raises
-    LogBroken, StoreError, OSError.
+    Without such a snapshot, the replica starts without state and serves nothing until its leader sends one. The
+    same holds until the caller restores a snapshot that it `postpones`. Raises LogBroken, StoreError, OSError.
     """
     applied = store.applied().position
     _require_log_reaches(found, applied)
@@ -60,6 +62,8 @@ def restore_state(
     usable = _usable(folder, found)
     lost = applied < first_position - 1
     if usable is not None and usable.position > applied and (lost or applied == 0):
+        if postpones(usable):
+            return
         try:
             _restore(folder, stores, usable, found, store)
         except StoreUnknown:

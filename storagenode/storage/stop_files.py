@@ -4,7 +4,8 @@
 write. `starts` counts consecutive runs that ended early, because LMDB may abort the process on a damaged page. Each run
 follows this order:
 
-1. `last_stop`, then read the log. If that is complete and the stop is not `trusted`, discard every environment.
+1. `last_stop`, then read the log. If that is complete and the stop is not `trusted`, roll every environment back to
+   its checkpoint, or discard it.
 2. `forget_clean`, then truncate a torn last batch of the log. A process killed here leaves the old boot id, so the next
    run repeats the step.
 3. `record_running`: from here on, environments may hold unsynced data.
@@ -79,10 +80,11 @@ def _unsteady(disk: Disk, directory: str) -> int:
 
 
 def discard_untrusted(stop: LastStop, stores: Stores) -> None:
-    """Throw away what may be damaged."""
+    """Throw away what may be damaged: after a power cut the writes since each checkpoint, and else whole stores."""
     if not stop.trusted:
         for partition, replica in stores.existing():
-            stores.discard(partition, replica)
+            if stop is not LastStop.MACHINE_CRASHED or not stores.roll_back(partition, replica):
+                stores.discard(partition, replica)
 
 
 def record_running(disk: Disk, directory: str) -> None:

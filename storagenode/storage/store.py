@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterator
 from typing import NamedTuple, Protocol
 
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.errors import ReadInterrupted, StoreBroken, StoreError, StoreFull
 from trizone.storagenode.storage.row_sums import RowWalk
@@ -139,6 +140,8 @@ class Store(StoreRows, Protocol):
     StoreLocked."""
     encrypted: bool
     """Whether its files hold items only in envelopes. Callers always see plain rows."""
+    checkpoints: Checkpoints | None
+    """Those of its present file; None in memory, before it is installed, and if it never syncs."""
 
     def begin_walk(self) -> RowWalk:
         """Start a sliced walk over all rows. Replacing or closing the store voids it."""
@@ -237,6 +240,14 @@ class Stores(Protocol):
 
     def structural_damage(self, partition: int, replica: int) -> str:
         """The first fault in a closed store's pages, which could crash the process; or empty. Raises OSError."""
+        ...
+
+    def roll_back(self, partition: int, replica: int) -> bool:
+        """Return a closed store to its checkpoint after a power cut; False if it has none. Raises OSError."""
+        ...
+
+    def forget_checkpoints(self) -> None:
+        """Durably remove the checkpoints of all stores, which are closed. Raises OSError."""
         ...
 
     def clear_staged(self) -> None:

@@ -117,7 +117,7 @@ class StoppedNode:
         """Move away the stores and snapshots that may be ahead of the log, and return their partitions.
 
         The node could not start with them. Stores go to the trash, and snapshots to the folder `forgotten`. After a
-        power cut no store can be opened safely, and the start would delete them all.
+        power cut no store can be opened safely, and any checkpoint may be ahead.
         """
         ends = {(each.partition, each.replica): each.last_position for each in self._found.values()}
         snapshots, newer = SnapshotFolder(self._disk, f"{self._data}/snapshots"), set()

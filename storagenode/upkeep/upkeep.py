@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.pace import LoadDetector
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.snapshots import Snapshots
+from trizone.storagenode.storage.checkpoints.schedule import Schedule
+from trizone.storagenode.upkeep.checkpointing import Checkpointing
 from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.repair import Repairs
+from trizone.storagenode.upkeep.restoring import restore_postponed
 from trizone.storagenode.upkeep.scrub import Scrub
 from trizone.storagenode.upkeep.settling import TransactionResolver
 from trizone.storagenode.upkeep.ttl import TimeToLive
@@ -18,10 +22,16 @@ from trizone.storagenode.upkeep.ttl import TimeToLive
 class NodeUpkeep:
     """`received` counts the node's requests, to which the scrub gives way. The node runs `loops`."""
 
-    def __init__(self, parts: NodeParts, snapshots: Snapshots, calls: Executor, received: Callable[[], int]) -> None:
+    def __init__(
+        self, parts: NodeParts, snapshots: Snapshots, calls: Executor, received: Callable[[], int], schedule: Schedule
+    ) -> None:
         self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
         self.scrub = Scrub(parts, self.repairs, LoadDetector(parts.clock, received))
         self.settling = TransactionResolver(parts, calls)
         self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval)
         self.locking = Locking(parts, snapshots.installer)
-        self.loops = (self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run)
+        self.loops = [self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run]
+        self.loops.append(partial(restore_postponed, parts, snapshots.copier))
+        if not parts.settings.ephemeral:
+            checkpointing = Checkpointing(parts, schedule)
+            self.loops += [checkpointing.run_checks, checkpointing.run_syncs]

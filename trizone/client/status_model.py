@@ -13,7 +13,7 @@ from trizone.cluster.catalog.records import merge_records
 from trizone.cluster.catalog.splits import DELETED_MARK, INTERNAL_NAME
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.encryption.key_states import INACCESSIBLE
-from trizone.cluster.replica_problems import REMEDIES
+from trizone.cluster.replica_problems import REMEDIES, ReplicaProblem
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.access.condition_keys import unevaluable_denies
 from trizone.dynamo.keys import AFTER_ALL_KEYS
@@ -209,9 +209,16 @@ def _problems(
         by_problem = defaultdict(list)
         for replica in report.replicas:
             if replica.trouble:
-                by_problem[replica.trouble, replica.trouble_detail].append(replica.partition)
-        for (problem, detail), ids in by_problem.items():
-            yield NodeProblem(report.node.name, problem, tuple(sorted(ids)), detail, REMEDIES.get(problem, ""))
+                by_problem[replica.trouble, replica.trouble_detail].append(replica)
+        for (problem, detail), replicas in by_problem.items():
+            ids = tuple(sorted(replica.partition for replica in replicas))
+            shown = detail or (_replay_progress(replicas) if problem == ReplicaProblem.REPLAYING else "")
+            yield NodeProblem(report.node.name, problem, ids, shown, REMEDIES.get(problem, ""))
+
+
+def _replay_progress(replicas: Iterable[node_pb2.ReplicaReport]) -> str:
+    left = sum(max(replica.position - replica.applied, 0) for replica in replicas)
+    return f"{left:,} log {'entry' if left == 1 else 'entries'} left to apply"
 
 
 def health_of(partition: PartitionStatus, status: Status) -> str:

@@ -306,11 +306,14 @@ def frames_on(disk: SimulatedDisk) -> list[tuple[str, int, int]]:
 
 @examples(60)
 @given(seeds)
-def test_after_a_crash_of_the_machine_a_flipped_bit_in_any_frame_but_the_last_is_found(seed: int) -> None:
+def test_without_summaries_a_flipped_bit_in_any_frame_but_the_last_is_found(seed: int) -> None:
     random = Random(seed)
     disk, _ = use_log(random)
     path, offset, length = random.choice(frames_on(disk)[:-1])
     disk.flip_bit(path, offset + random.randrange(length), random.randrange(8))
+    for name in disk.list("log"):
+        if name.endswith(".summary"):
+            disk.remove(f"log/{name}")
     with pytest.raises(LogCorrupt) as caught:
         open_log(disk, machine_crashed=True)
     damaged = int(path[4:20], 16)
@@ -318,16 +321,17 @@ def test_after_a_crash_of_the_machine_a_flipped_bit_in_any_frame_but_the_last_is
     assert caught.value.segment in (damaged, damaged + 1)
 
 
+@pytest.mark.parametrize("machine_crashed", [False, True])
 @examples(60)
 @given(seeds)
-def test_after_a_kill_a_flipped_bit_in_any_frame_but_the_last_is_found_or_harmless(seed: int) -> None:
+def test_a_flipped_bit_in_any_frame_but_the_last_is_found_or_harmless(machine_crashed: bool, seed: int) -> None:
     random = Random(seed)
     disk, expected = use_log(random)
     path, offset, length = random.choice(frames_on(disk)[:-1])
     disk.flip_bit(path, offset + random.randrange(length), random.randrange(8))
     try:
         # What a summary knows, such as an old vote, is not read again.
-        log, recovered = open_log(disk, machine_crashed=False)
+        log, recovered = open_log(disk, machine_crashed=machine_crashed)
         found = twins_in(log, recovered)
     except LogCorrupt:
         return

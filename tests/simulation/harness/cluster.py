@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import shutil
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping
@@ -21,8 +20,9 @@ from tests.simulation.harness.agreed_log import AgreedLog
 from tests.simulation.harness.keys import SimulatedKeys
 from tests.simulation.harness.network import SimulatedNetwork, SimulatedTransport
 from tests.simulation.harness.shape import Shape
-from tests.simulation.harness.stores import WatchedStores, spoil
+from tests.simulation.harness.stores import OFTEN, WatchedStores
 from tests.simulation.harness.trace import Trace
+from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import CutShort, SeededRandom, SimulatedClock, SimulatedExecutor
 from tests.support.simulated.objects import MemoryObjectStorage
@@ -30,7 +30,6 @@ from tests.support.simulated.process import Process
 from tests.support.simulated.stores import MemoryStores
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.service import AutoAdmin
-from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
 from trizone.dynamo.errors import ApiError
 from trizone.router.http.messages import HttpRequest, HttpResponse
@@ -141,7 +140,7 @@ class NodeMember(Member):
         self.executors: list[SimulatedExecutor] = []
         self.folder = folder
         self.memory_stores = MemoryStores()
-        self._synced: dict[str, int] = {}
+        self.store_disk = None if folder is None else PowerCutDisk(folder / "partitions")
         self.closed_cleanly = False
         self.disk_fails = False
         """Whether a failing disk is why this life may end with an error."""
@@ -169,6 +168,8 @@ class NodeMember(Member):
             log_executor=self.executors[0],
             executor=self.executors[1],
             ring=self._cluster.keys.ring(self.name, self.clock),
+            checkpoints=OFTEN,
+            restored_at_start_bytes=1 << 30 if self.name == "node-a" else 0,
         )
         self.node = StorageNode(self._settings, seams)
         process.start(self._live(self.node))
@@ -201,9 +202,7 @@ class NodeMember(Member):
         return self._watched_stores()
 
     def _watched_stores(self) -> WatchedStores:
-        stores = WatchedStores(LocalDisk(), f"{self.folder}/partitions", f"{self.folder}/trash", self.clock.wall)
-        stores.synced = self._synced
-        return stores
+        return WatchedStores(self.store_disk, f"{self.folder}/partitions", f"{self.folder}/trash", self.clock.wall)
 
     def crash_at(self, operation: str, skipped: int, *, power_lost: bool) -> None:
         """Crash before the disk's operation of this kind that follows `skipped` others."""
@@ -293,21 +292,20 @@ class NodeMember(Member):
         self._cluster.trace.note(f"{self.name} gets an empty disk")
         self.disk = SimulatedDisk()
         self.log_is_damaged = self.needs_new_disk = False
-        self._synced.clear()
         self._forget_stores()
 
     def lose_power(self) -> None:
         """The machine, on which nothing runs any more, loses what was not synced."""
         self.disk.crash(self._random)
         if self.folder is not None:
-            spoil(self._watched_stores(), self.folder / "partitions", self._random)
+            self.store_disk.cut_power(self._random)
         elif self._random.random() < 0.5:  # else it is left as it is: nobody may trust it
             self._forget_stores()
 
     def _forget_stores(self) -> None:
         self.memory_stores = MemoryStores()
         if self.folder is not None:
-            shutil.rmtree(self.folder, ignore_errors=True)
+            self.store_disk.wipe()
 
 
 class AutoAdminMember(Member):

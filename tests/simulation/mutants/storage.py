@@ -24,6 +24,8 @@ from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.index_rows import IndexRows
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.checkpoints import record
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.snapshot_manifest import Manifest
@@ -111,6 +113,26 @@ def snapshot_without_its_position() -> Iterator[None]:
 def clean_file_before_the_sync() -> Iterator[None]:
     """A node that stops says that its stores are whole before they are on the disk."""
     with patched(Replicas, "sync", lambda _: lambda _self: None):
+        yield
+
+
+_POWER_CUTS: Final = {"power loss": 4.0, "power loss everywhere": 3.0, "kill node": 2.0}
+
+
+@mutant(_POWER_CUTS, clients=10)
+def checkpoint_before_the_sync() -> Iterator[None]:
+    """A store records a state whose pages are not on the disk."""
+    with (
+        patched(Checkpoints, "_sync_file", lambda _: lambda _self: None),
+        patch.object(record, "read_roots", lambda *_: b""),
+    ):
+        yield
+
+
+@mutant(_POWER_CUTS, clients=10)
+def checkpoint_without_a_rollback() -> Iterator[None]:
+    """After a power cut, a store that has a checkpoint is used as it is."""
+    with patch.object(record, "write_metas", lambda *_: None):
         yield
 
 

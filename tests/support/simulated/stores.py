@@ -75,6 +75,13 @@ class MemoryStores:
         """There are no pages."""
         return ""
 
+    def roll_back(self, _partition, _replica):
+        """There are no checkpoints."""
+        return False
+
+    def forget_checkpoints(self):
+        """Likewise."""
+
     def clear_staged(self) -> None:
         """Nothing outlives a process."""
 

@@ -189,3 +189,13 @@ def test_a_replica_that_does_not_work_is_shown_with_its_remedy(problem, capsys):
     assert [(each["state"], each["partitions"]) for each in json.loads(capsys.readouterr().out)["problems"]] == [
         (problem, [1])
     ]
+
+
+def test_a_replay_shows_how_much_is_left(capsys):
+    catalog, reports = _catalog(), [_report(1, "leader", 3), _report(2, "follower", 3), _report(3, "follower", 3)]
+    catalog.tables[0].definition = encode_table(Table(5, "orders", 1, {"k": "S"}, KeySchema(("k",)), 0.0))
+    replica = reports[1].replicas[0]
+    replica.trouble, replica.position, replica.applied = ReplicaProblem.REPLAYING, 5000, 3000
+    survey = Survey("r", catalog.SerializeToString(), [each.SerializeToString() for each in reports], {})
+    show(status_of("", survey), as_json=False)
+    assert "is replaying in 1 partition (1): 2,000 log entries left to apply" in capsys.readouterr().out

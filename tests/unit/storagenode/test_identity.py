@@ -16,44 +16,44 @@ from trizone.storagenode.identity import FILE_NAME, DowngradeGuard, IdentityErro
 
 def test_a_node_keeps_its_id_and_counts_its_starts() -> None:
     disk = SimulatedDisk()
-    first = start_identity(disk, "node", "c1", SeededRandom(1))
-    second = start_identity(disk, "node", "c1", SeededRandom(2))
+    first = start_identity(disk, "node", "c1", SeededRandom(1), lambda: None)
+    second = start_identity(disk, "node", "c1", SeededRandom(2), lambda: None)
     assert (second.node, second.incarnation) == (first.node, first.incarnation + 1)
 
 
 def test_the_identity_is_durable_before_it_is_used() -> None:
     disk = SimulatedDisk()
-    first = start_identity(disk, "node", "c1", SeededRandom(1))
+    first = start_identity(disk, "node", "c1", SeededRandom(1), lambda: None)
     disk.crash(Random(3))
-    assert start_identity(disk, "node", "c1", SeededRandom(2)).node == first.node
+    assert start_identity(disk, "node", "c1", SeededRandom(2), lambda: None).node == first.node
 
 
 def test_an_empty_disk_makes_a_new_node() -> None:
-    one = start_identity(SimulatedDisk(), "node", "c1", SeededRandom(1))
-    other = start_identity(SimulatedDisk(), "node", "c1", SeededRandom(2))
+    one = start_identity(SimulatedDisk(), "node", "c1", SeededRandom(1), lambda: None)
+    other = start_identity(SimulatedDisk(), "node", "c1", SeededRandom(2), lambda: None)
     assert one.node != other.node
 
 
 def test_a_directory_of_another_cluster_is_refused() -> None:
     disk = SimulatedDisk()
-    start_identity(disk, "node", "c1", SeededRandom(1))
+    start_identity(disk, "node", "c1", SeededRandom(1), lambda: None)
     with pytest.raises(IdentityError, match="belongs to cluster c1"):
-        start_identity(disk, "node", "c2", SeededRandom(1))
+        start_identity(disk, "node", "c2", SeededRandom(1), lambda: None)
 
 
 def test_a_directory_with_data_but_no_identity_is_refused() -> None:
     disk = SimulatedDisk()
     disk.make_directory("node/log")
     with pytest.raises(IdentityError, match="holds 'log'"):
-        start_identity(disk, "node", "c1", SeededRandom(1))
+        start_identity(disk, "node", "c1", SeededRandom(1), lambda: None)
 
 
 def test_an_identity_that_cannot_be_read_is_refused() -> None:
     disk = SimulatedDisk()
-    start_identity(disk, "node", "c1", SeededRandom(1))
+    start_identity(disk, "node", "c1", SeededRandom(1), lambda: None)
     replace_file(disk, "node", FILE_NAME, b"{")
     with pytest.raises(IdentityError, match=r"cannot be read.*start it with an empty one"):
-        start_identity(disk, "node", "c1", SeededRandom(1))
+        start_identity(disk, "node", "c1", SeededRandom(1), lambda: None)
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -91,12 +91,12 @@ def test_a_damaged_catalog_copy_counts_for_nothing() -> None:
 
 def test_the_mark_of_encrypted_data_survives_starts_and_changes_only_the_stored_cluster() -> None:
     disk = SimulatedDisk()
-    first = start_identity(disk, "node", "c1", SeededRandom(1))
+    first = start_identity(disk, "node", "c1", SeededRandom(1), lambda: None)
     guard = DowngradeGuard(disk, "node", first)
     assert not guard.is_set
     guard.set()
-    second = start_identity(disk, "node", "c1", SeededRandom(2))
+    second = start_identity(disk, "node", "c1", SeededRandom(2), lambda: None)
     assert (second.cluster_id, second.node, second.incarnation) == ("c1", first.node, 2)
     assert DowngradeGuard(disk, "node", second).is_set
     with pytest.raises(IdentityError, match="belongs to cluster c1, and"):
-        start_identity(disk, "node", "c2", SeededRandom(1))
+        start_identity(disk, "node", "c2", SeededRandom(1), lambda: None)

@@ -302,7 +302,7 @@ def test_full_segments_are_taken_in_by_their_summaries(disk: SimulatedDisk, log:
     disk.fault = None
     assert again.read(P, 1, 1 << 30) == entries(1, last, size=1000)
     disk.kill()
-    assert open_log(disk, machine_crashed=True)[1].bytes_read == 5 * SEGMENT
+    assert open_log(disk, machine_crashed=True)[1].bytes_read == SEGMENT
 
 
 @pytest.mark.parametrize("harm", ["missing", "flipped", "cut", "another's"])
@@ -338,6 +338,11 @@ def test_a_sealed_segment_that_lost_its_end_is_corruption(disk: SimulatedDisk, l
     file = disk.open(segment_path(2))
     for offset in range(2 * BLOCK, SEGMENT, BLOCK):
         file.write_at(offset, bytes(BLOCK))
+    again, _ = open_log(disk, machine_crashed=True)
+    with pytest.raises(LogCorrupt):
+        again.read(P, 1, 1 << 30)
+    disk.kill()
+    disk.remove(f"log/{2:016x}.summary")
     with pytest.raises(LogCorrupt):
         open_log(disk, machine_crashed=True)
 

@@ -31,7 +31,7 @@ MEMBERSHIPS = {
 def data(tmp_path: Path) -> str:
     """A stopped node's folder. Its replica of each partition has two entries, of epoch 4, and has voted in epoch 6."""
     folder = str(tmp_path)
-    start_identity(DISK, folder, "cluster", SeededRandom(1))
+    start_identity(DISK, folder, "cluster", SeededRandom(1), lambda: None)
     log, _ = NodeLog.open(DISK, f"{folder}/log", machine_crashed=False, segment_bytes=SEGMENT_BYTES)
     for partition, membership in MEMBERSHIPS.items():
         log.open_partition(partition, 11)

@@ -1,0 +1,223 @@
+"""Takes and revokes the checkpoint of one open LMDB environment.
+
+A checkpoint is taken in this order: begin a read transaction, the *pin*, which keeps LMDB from reusing the pages of
+this state and of all later ones; sync the file; durably record the state's meta page; end the previous pin.
+"""
+
+from __future__ import annotations
+
+import errno
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from functools import partial
+from typing import Protocol
+
+from trizone.cluster.runtime.disk import Disk
+from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, Meta, freed_pages, read_meta
+from trizone.storagenode.storage.checkpoints.record import describe, read_record, remove_record, write_record
+from trizone.storagenode.storage.errors import StoreBroken, StoreFull, is_out_of_space
+
+
+class PinnedState(Protocol):
+    """A read transaction."""
+
+    def id(self) -> int:
+        """The id of the write transaction whose state it sees."""
+        ...
+
+    def abort(self) -> None:
+        """End it."""
+        ...
+
+
+class Checkpoints:
+    """Call its methods on the store's writer thread, unless they say otherwise.
+
+    They raise StoreFull for a lack of space or descriptors, which harms nothing, and StoreBroken otherwise.
+    """
+
+    def __init__(self, disk: Disk, folder: str, page_bytes: int, newest: int, pin: Callable[[], PinnedState]) -> None:
+        """`pin` begins a read transaction on the newest state."""
+        self.newest = newest
+        """The id of the last transaction. The environment keeps it current."""
+        self.recorded = 0
+        """The id of the transaction whose record is durable, or 0."""
+        self.taken = 0
+        self._disk, self._folder, self._page_bytes = disk, folder, page_bytes
+        self._begin_pin = pin
+        self._pin: PinnedState | None = (
+            None  # not newer than any record that the disk may hold; None if it can hold none
+        )
+        self._next: PinnedState | None = None  # of the checkpoint that is being taken
+        self._lock = threading.RLock()  # for both pins and the record; a long sync runs without it
+        self._freed: dict[int, int] = {}  # by pinned transaction: the pages that were freed since
+        self._counted_to = 0
+        self._names_are_durable = False
+        self._failure: StoreBroken | None = None
+
+    @property
+    def is_current(self) -> bool:
+        """Whether a power cut would lose nothing."""
+        return self.recorded >= self.newest
+
+    @property
+    def is_pinning(self) -> bool:
+        """Whether writes keep old pages from being reused."""
+        return self._pin is not None or self._next is not None
+
+    def resume(self) -> None:
+        """Protect or replace the record of an earlier process, whose pin is gone. Call it before the first write."""
+        with _errors():
+            if (found := read_record(self._disk, self._folder)) is None:
+                return
+        self._pin = self._begin_pin()
+        if found != self._describe(self._pin):
+            self._take_now()
+            return
+        with _errors():
+            write_record(self._disk, self._folder, None)  # that process may have been killed before its sync
+        self.recorded = self._pin.id()
+
+    def begin(self) -> Callable[[], None]:
+        """Start a checkpoint of the newest state. Returns the rest of the work, which blocks, for any thread."""
+        with self._lock:
+            self._cancel_next()
+            self.pinned_bytes()
+            self._next = pin = self._begin_pin()
+            try:
+                record = self._describe(pin)
+            except BaseException:
+                self._cancel_next()
+                raise
+            return partial(self._finish, pin, record)
+
+    def _finish(self, pin: PinnedState, record: bytes) -> None:
+        if self._next is not pin:
+            return
+        self._sync_file()
+        self.sync_names()
+        with self._lock:
+            if self._next is not pin:  # revoked, closed or overtaken meanwhile
+                return
+            self._next, self.recorded = None, 0
+            previous = self._pin = self._pin or pin
+            try:
+                with self._remembering_failure():
+                    write_record(self._disk, self._folder, record)
+                self._pin, self.recorded = pin, pin.id()
+                self.taken += 1
+            finally:
+                if previous is not pin:
+                    (previous if self.recorded else pin).abort()
+
+    def _sync_file(self) -> None:
+        """Sync through a descriptor of its own, because py-lmdb would hold up resizes and the closing meanwhile."""
+        with _errors(), closing(self._disk.open(f"{self._folder}/{DATA_FILE}")) as data:
+            try:
+                data.sync()
+            except OSError as error:  # even for lack of space: the kernel may have dropped the pages, and says so once
+                self._failure = StoreBroken(str(error))
+                raise self._failure from error
+
+    def sync_names(self) -> None:
+        """Make the names of the synced file and its folder durable, from any thread. Fails if any sync has failed."""
+        if self._failure is not None:
+            raise self._failure
+        if not self._names_are_durable:
+            with self._remembering_failure():
+                self._disk.sync_directory(self._folder)
+                self._disk.sync_directory(self._folder.rpartition("/")[0])
+            self._names_are_durable = True
+
+    def revoke(self) -> None:
+        """Give up the checkpoint, so that its pages can be reused. For any thread. After an error they stay pinned."""
+        with self._lock:
+            self._cancel_next()
+            if self._pin is not None:
+                self.recorded = 0
+                with self._remembering_failure():
+                    remove_record(self._disk, self._folder)
+                self._release()
+
+    @contextmanager
+    def unpinned(self) -> Iterator[None]:
+        """Run a block that writes nothing and ends all read transactions. Only the newest state can be pinned again."""
+        with self._lock:
+            if self._pin is not None and not self.is_current:
+                self._take_now()
+            self._cancel_next()
+            if self._pin is None:
+                yield
+                return
+            self._release()
+            try:
+                yield
+                self._pin = self._begin_pin()
+            except BaseException:
+                self.recorded = 0
+                with self._remembering_failure():
+                    remove_record(self._disk, self._folder)
+                raise
+
+    def pinned_bytes(self) -> int:
+        """Return the size of the pages that writes have freed, and that only checkpoints keep from being reused."""
+        if self._lock.acquire(blocking=False):  # else the record is just being written, and the last count serves
+            try:
+                self._count_freed([pin.id() for pin in (self._pin, self._next) if pin is not None])
+            finally:
+                self._lock.release()
+        return max(self._freed.values(), default=0) * self._page_bytes
+
+    def _count_freed(self, pinned: list[int]) -> None:
+        freed = 0
+        if pinned and (after := max(self._counted_to, min(pinned))) < self.newest:
+            with _errors(), closing(self._disk.open(f"{self._folder}/{DATA_FILE}")) as data:
+                freed = freed_pages(data, Meta.decode(read_meta(data, self._page_bytes, self.newest)), after)
+        self._counted_to = self.newest
+        self._freed = {each: self._freed.get(each, 0) + freed for each in pinned}
+
+    def close(self) -> None:
+        """End the pins. The record stays valid, since nothing is written any more."""
+        with self._lock:
+            self._cancel_next()
+            self._release()
+
+    def _take_now(self) -> None:
+        try:
+            self.begin()()
+        except StoreFull:
+            self.revoke()
+
+    def _describe(self, pin: PinnedState) -> bytes:
+        with _errors(), closing(self._disk.open(f"{self._folder}/{DATA_FILE}")) as data:
+            return describe(data, read_meta(data, self._page_bytes, pin.id()))
+
+    def _cancel_next(self) -> None:
+        pin, self._next = self._next, None
+        if pin is not None:
+            pin.abort()
+
+    def _release(self) -> None:
+        pin, self._pin = self._pin, None
+        if pin is not None:
+            pin.abort()
+
+    @contextmanager
+    def _remembering_failure(self) -> Iterator[None]:
+        """A record whose sync has failed may differ on the disk from what the next process reads."""
+        try:
+            with _errors():
+                yield
+        except StoreBroken as error:
+            self._failure = error
+            raise
+
+
+@contextmanager
+def _errors() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        may_pass = is_out_of_space(error) or error.errno in (errno.EMFILE, errno.ENFILE)
+        raise (StoreFull if may_pass else StoreBroken)(str(error)) from error

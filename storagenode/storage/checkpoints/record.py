@@ -1,0 +1,77 @@
+"""The file `checkpoint` beside a store's LMDB file, and the rollback to it. Calls block, and raise OSError.
+
+    CRC-32 u32 of the rest | version u8 | least size of the LMDB file u64 | CRC-32 u32 of both root pages | meta page
+
+It fits in one sector and is overwritten in place. The size and the roots show whether it belongs to the LMDB file.
+"""
+
+from __future__ import annotations
+
+import struct
+from contextlib import closing
+from typing import Final
+
+from trizone.cluster.runtime.disk import Disk, File
+from trizone.cluster.runtime.files import read_file
+from trizone.dynamo.checksum import crc32
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, Meta, read_roots, write_metas
+from trizone.storagenode.storage.errors import StoreBroken
+
+RECORD_FILE: Final = "checkpoint"
+_VERSION: Final = 1
+_HEADER: Final = struct.Struct("<BQI")
+
+
+def describe(data: File, meta_page: bytes) -> bytes:
+    """Return the record of a state. The file may end before its last page, if that is free."""
+    meta = Meta.decode(meta_page)
+    size = min(data.size(), (meta.last_page + 1) * meta.page_bytes)
+    return layout.checked(_HEADER.pack(_VERSION, size, crc32(read_roots(data, meta))) + meta_page)
+
+
+def read_record(disk: Disk, folder: str) -> bytes | None:
+    """Return the file's content, whatever it is, or None."""
+    return read_file(disk, f"{folder}/{RECORD_FILE}")
+
+
+def write_record(disk: Disk, folder: str, record: bytes | None) -> None:
+    """Make this record durable; with None, the one that is there. After an error the disk may have the old or new."""
+    with closing(disk.open(f"{folder}/{RECORD_FILE}", create=True)) as file:
+        is_new = not file.size()
+        if record is not None:
+            file.write_at(0, record)
+            if file.size() > len(record):
+                file.truncate(len(record))
+        file.sync()
+    if is_new:
+        disk.sync_directory(folder)
+
+
+def remove_record(disk: Disk, folder: str) -> None:
+    """Remove the record. It is durably emptied first, so a process that finds none knows that none can come back."""
+    if disk.exists(path := f"{folder}/{RECORD_FILE}"):
+        with closing(disk.open(path)) as file:
+            file.truncate(0)
+            file.sync()
+        disk.remove(path)
+
+
+def roll_back(disk: Disk, folder: str) -> bool:
+    """Return a closed store to its checkpoint; False if it has no valid one.
+
+    Nothing is synced: the record stays, so the next power cut leads here again.
+    """
+    if not disk.exists(path := f"{folder}/{DATA_FILE}"):
+        return False
+    with closing(disk.open(path)) as data:
+        try:
+            content = layout.unchecked(read_record(disk, folder) or b"")
+            meta = Meta.decode(meta_page := content[_HEADER.size :])
+        except StoreBroken:
+            return False
+        version, size, roots = _HEADER.unpack_from(content)
+        if version != _VERSION or data.size() < size or crc32(read_roots(data, meta)) != roots:
+            return False
+        write_metas(data, meta_page)
+    return True

@@ -1,0 +1,71 @@
+"""Decides when a store takes a checkpoint, and when it gives one up. Pure.
+
+A checkpoint costs disk while the store is written, because no page is reused, and all of them reach the disk. A small
+store that is written quickly therefore does without: it is rebuilt in less time than checkpoints would take.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final, NamedTuple
+
+PINNED_SHARE: Final = 32
+"""A large store's budget for pinned pages is its size divided by this."""
+SLOW_DISK_BYTES: Final = 32 << 20
+"""If a store pins more than this and than half its size, its disk does not keep up."""
+
+
+class CheckpointStep(Enum):
+    """What to do about a store's checkpoint."""
+
+    TAKE = "take"
+    REVOKE = "revoke"
+
+
+class Unsaved(NamedTuple):
+    """A store with writes that no checkpoint covers."""
+
+    live_bytes: int
+    pinned_bytes: int
+    is_pinning: bool
+    age_s: float
+    """Since the first such write, or since a revocation."""
+    idle_s: float
+    """Since it last applied an entry."""
+
+
+@dataclass(frozen=True, slots=True)
+class Schedule:
+    """The limits, which the simulation lowers."""
+
+    idle_s: float = 10.0
+    age_max_s: float = 60.0
+    """Less than the default of `log_keep_seconds`, so the log is not trimmed beyond a checkpoint."""
+    pause_s: float = 2.0
+    """The least time between two checkpoints of a store just below `large_bytes`. Smaller ones wait longer."""
+    large_bytes: int = 32 << 20
+    budget_bytes_min: int = 256 << 10
+    budget_bytes_usual: int = 4 << 20
+    budget_bytes_max: int = 64 << 20
+
+    def budget_bytes(self, live_bytes: int) -> int:
+        """Return how much a store of this size may pin before its checkpoint must advance."""
+        small = min(max(live_bytes, self.budget_bytes_min), self.budget_bytes_usual)
+        return min(max(live_bytes // PINNED_SHARE, small), self.budget_bytes_max)
+
+    def decide(self, store: Unsaved, *, short_of_space: bool) -> CheckpointStep | None:
+        """Return what is due."""
+        is_large = store.live_bytes >= self.large_bytes
+        if store.pinned_bytes > max(store.live_bytes // 2, SLOW_DISK_BYTES):
+            return CheckpointStep.REVOKE
+        if store.idle_s >= self.idle_s:
+            return CheckpointStep.TAKE
+        if short_of_space:
+            return CheckpointStep.REVOKE if store.is_pinning else None
+        if store.age_s >= (self.pause_s if is_large and not store.is_pinning else self.age_max_s):
+            return CheckpointStep.TAKE
+        if store.pinned_bytes <= self.budget_bytes(store.live_bytes):
+            return None
+        is_worthwhile = is_large or store.age_s * store.live_bytes >= self.pause_s * self.large_bytes
+        return CheckpointStep.TAKE if is_worthwhile else CheckpointStep.REVOKE

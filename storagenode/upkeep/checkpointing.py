@@ -1,0 +1,151 @@
+"""Takes and revokes the checkpoints of a node's stores, as `storage.checkpoints.schedule` decides.
+
+One loop watches the stores and revokes. Another takes checkpoints, one at a time, so a slow sync holds up neither.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
+from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
+from trizone.storagenode.storage.errors import StoreBroken, StoreFull
+from trizone.storagenode.storage.stop_files import discard_unsynced
+
+CHECK_INTERVAL_S: Final = 0.2
+ENTRIES_PER_CHECK: Final = 16
+"""A replica that has applied fewer since it was last examined waits for a sweep."""
+SWEEP_CHECKS: Final = 5
+SWEPT_PER_CHECK: Final = 100
+"""One check in `SWEEP_CHECKS` examines all replicas, or fewer checks if they would average more replicas than this."""
+PAUSE_S: Final = 0.02
+"""Between two checkpoints, so that thousands of them leave the disk to the log."""
+RETRY_INTERVAL_S: Final = 5.0
+
+
+@dataclass(slots=True)
+class _Seen:
+    """When a replica last changed."""
+
+    position: int
+    applied_at: float
+    unsaved_since: float | None = None
+    not_before: float = 0.0
+
+
+class Checkpointing:
+    """The node runs `run_checks` and `run_syncs`. Both raise StoreBroken if a store cannot be synced."""
+
+    def __init__(self, parts: NodeParts, schedule: Schedule) -> None:
+        self._parts = parts
+        self._schedule = schedule
+        self._touched = parts.replicas.watchlist(lambda _: False)
+        self._seen: dict[int, _Seen] = parts.replicas.notes()
+        self._due: dict[int, float] = parts.replicas.notes()  # by partition: how overdue it is
+        self._syncing: HostedReplica | None = None
+        self._wanted = asyncio.Event()
+
+    async def run_checks(self) -> None:
+        """Find the stores whose checkpoints are due, and revoke those that cost too much, until cancelled."""
+        checks = 0
+        while True:
+            await asyncio.sleep(CHECK_INTERVAL_S)
+            examined = list(filter(self._is_busy, self._touched()))
+            if (checks := checks + 1) >= max(SWEEP_CHECKS, len(self._parts.replicas.open) // SWEPT_PER_CHECK):
+                checks, examined = 0, list(self._parts.replicas)
+            for hosted in examined:
+                if _is_unsaved(hosted) and (checkpoints := hosted.store.checkpoints) is not None:
+                    await self._check(hosted, checkpoints)
+
+    def _is_busy(self, hosted: HostedReplica) -> bool:
+        seen = self._seen.get(hosted.partition_id)
+        return seen is None or hosted.store.applied().position - seen.position >= ENTRIES_PER_CHECK
+
+    async def _check(self, hosted: HostedReplica, checkpoints: Checkpoints) -> None:
+        now, position = self._parts.clock.boottime(), hosted.store.applied().position
+        seen = self._seen.setdefault(hosted.partition_id, _Seen(position, now))
+        if seen.position != position:
+            seen.position, seen.applied_at = position, now
+        if seen.unsaved_since is None:
+            seen.unsaved_since = now
+        if now < seen.not_before:
+            return
+        action = CheckpointStep.REVOKE if hosted.health.is_damaged else self._decide(hosted, checkpoints, seen, now)
+        if action is CheckpointStep.REVOKE and checkpoints.is_pinning:
+            self._due.pop(hosted.partition_id, None)
+            seen.unsaved_since = None
+            await self._run(hosted, checkpoints.revoke)
+
+    def _decide(
+        self, hosted: HostedReplica, checkpoints: Checkpoints, seen: _Seen, now: float
+    ) -> CheckpointStep | None:
+        """Return what is due, and queue a checkpoint."""
+        assert seen.unsaved_since is not None
+        try:
+            live, pinned = hosted.store.space().live, checkpoints.pinned_bytes()
+        except (StoreBroken, StoreFull) as error:
+            self._cannot_read(hosted, error)
+            return None
+        store = Unsaved(live, pinned, checkpoints.is_pinning, now - seen.unsaved_since, now - seen.applied_at)
+        action = self._schedule.decide(store, short_of_space=self._parts.space.short)
+        if action is CheckpointStep.TAKE and hosted is not self._syncing:
+            self._due[hosted.partition_id] = pinned / self._schedule.budget_bytes(live)
+            self._wanted.set()
+        return action
+
+    async def run_syncs(self) -> None:
+        """Take the checkpoints that are due, the most overdue first, until cancelled."""
+        while True:
+            await self._wanted.wait()
+            self._wanted.clear()
+            while self._due:
+                del self._due[partition := max(self._due, key=self._due.__getitem__)]
+                if (hosted := self._parts.replicas.get(partition)) is not None:
+                    await self._take(hosted)
+                    await asyncio.sleep(PAUSE_S)
+
+    async def _take(self, hosted: HostedReplica) -> None:
+        if not _is_unsaved(hosted) or hosted.health.is_damaged or (checkpoints := hosted.store.checkpoints) is None:
+            return
+        try:
+            finish = checkpoints.begin()
+        except (StoreBroken, StoreFull) as error:
+            self._cannot_read(hosted, error)
+            return
+        self._syncing, self._seen[hosted.partition_id].unsaved_since = hosted, None
+        await self._run(hosted, finish)
+        self._syncing = None
+
+    def _cannot_read(self, hosted: HostedReplica, error: Exception) -> None:
+        if isinstance(error, StoreFull):
+            self._retry_later(hosted)
+        else:
+            hosted.found_damage(error)
+
+    def _retry_later(self, hosted: HostedReplica) -> None:
+        self._seen[hosted.partition_id].not_before = self._parts.clock.boottime() + RETRY_INTERVAL_S
+
+    async def _run(self, hosted: HostedReplica, work: Callable[[], None]) -> None:
+        """Run blocking work. If a sync fails, discard the store and raise, so that the next start rebuilds it."""
+        parts = self._parts
+        try:
+            await parts.executor.run(work)
+        except StoreFull:
+            if not hosted.dropped:
+                self._retry_later(hosted)
+        except StoreBroken as error:
+            if not hosted.dropped:
+                hosted.store.close()
+                discard = partial(discard_unsynced, parts.stores, hosted.partition_id, hosted.replica.replica, error)
+                raise await parts.executor.run(discard) from error
+
+
+def _is_unsaved(hosted: HostedReplica) -> bool:
+    checkpoints = hosted.store.checkpoints
+    return checkpoints is not None and not checkpoints.is_current and not hosted.dropped

@@ -1,0 +1,127 @@
+"""After a power cut, stores go on from their checkpoints, and serve only once they have applied their logs."""
+
+import asyncio
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.harness.snapshot_cluster import run
+from trizone.storagenode.replica_reports import replica_report
+from trizone.storagenode.replicas.health import HealthState
+from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
+
+
+def replicas(world):
+    return [hosted for member in world.cluster.nodes for hosted in member.hosted_all()]
+
+
+async def cut_all(world, *, power_lost=True):
+    await asyncio.gather(*(member.crash(power_lost=power_lost) for member in world.cluster.nodes))
+
+
+async def start_alone(world, name="node-a"):
+    """Without a quorum, the replica stays as it has started."""
+    member = world.node(name)
+    member.start()
+    assert await world.cluster.until(lambda: member.hosted_all() and member.node.address, 5.0, step=0.001)
+    return member.hosted_all()[0]
+
+
+async def recover(world):
+    for member in world.cluster.nodes:
+        if member.down:
+            member.start()
+    await world.settle()
+    world.check()
+    await world.check_items()
+
+
+@pytest.mark.parametrize("killed_before", [False, True])
+def test_an_idle_store_survives_whole_and_writes_nothing(killed_before):
+    async def story(world):
+        await world.start()
+        await world.write(60)
+        await world.settle()
+        if killed_before:
+            await cut_all(world, power_lost=False)
+            await recover(world)
+        await asyncio.sleep(4)
+        position = replicas(world)[0].store.applied().position
+        with patch.object(world.node("node-a").store_disk, "before") as changes:
+            await asyncio.sleep(5)
+        assert not changes.called
+        await cut_all(world)
+        with patch.object(LmdbStores, "discard", side_effect=AssertionError):
+            hosted = await start_alone(world)
+            assert (hosted.store.applied().position, hosted.health.state) == (position, HealthState.WHOLE)
+            await recover(world)
+
+    run(1, story, snapshot_log_bytes=64 << 20)
+
+
+def test_a_busy_store_goes_back_a_little_and_does_not_serve_even_after_a_kill():
+    async def story(world):
+        await world.start()
+        for _ in range(8):
+            await world.write(10)
+            await asyncio.sleep(0.3)
+        assert await world.cluster.until(lambda: world.hosted("node-a")[0].store.checkpoints.is_current, 5.0)
+        position = world.hosted("node-a")[0].store.applied().position
+        await world.write(10)
+        await cut_all(world)
+        for _ in range(2):
+            hosted = await start_alone(world)
+            assert position <= hosted.store.applied().position < hosted.replica.last_position
+            assert not hosted.health.serves
+            await world.node("node-a").crash(power_lost=False)
+        await recover(world)
+
+    run(1, story, snapshot_log_bytes=64 << 20)
+
+
+def test_a_checkpoint_from_before_the_start_of_the_log_gives_way_to_the_snapshot():
+    async def story(world):
+        await world.start()
+        await world.write(10)
+        await asyncio.sleep(4)
+        with patch("trizone.storagenode.storage.checkpoints.schedule.Schedule.decide", return_value=None):
+            position = world.hosted("node-a")[0].store.applied().position
+            while world.hosted("node-a")[0].replica.first_position <= position + 1:
+                await world.write(60)
+                await world.rest()
+            await cut_all(world)
+        await recover(world)
+
+    run(1, story)
+
+
+@pytest.mark.parametrize("flipped", [False, True], ids=["intact", "one is damaged"])
+def test_snapshots_are_restored_while_the_node_serves(monkeypatch, flipped):
+    monkeypatch.setattr(LmdbStores, "roll_back", lambda *_: False)
+
+    async def story(world):
+        await world.start()
+        while not all(hosted.replica.first_position > 1 for hosted in replicas(world)):
+            await world.write(60)
+            await world.rest()
+        await cut_all(world)
+        if flipped:
+            disk = world.node("node-b").disk
+            for path in [path for path in disk.files() if path.endswith(".data")]:
+                disk.flip_bit(path, 100)
+        released, restore = asyncio.Event(), SnapshotCopier.restore
+
+        async def restore_later(*given, **named):
+            await released.wait()
+            return await restore(*given, **named)
+
+        with patch.object(SnapshotCopier, "restore", restore_later):
+            hosted = await start_alone(world, "node-b")
+            assert not hosted.health.serves
+            assert replica_report(hosted, (), {}).trouble == "replaying"
+            released.set()
+            await recover(world)
+        assert [member.node.snapshots.installer.installed for member in world.cluster.nodes] == [0, flipped, 0]
+
+    run(1, story, expected_errors=("is of no use",))

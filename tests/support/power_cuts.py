@@ -1,0 +1,144 @@
+"""Power cuts for real LMDB files, on a file system that forgets nothing.
+
+The disk keeps an image of each file at its last sync, and of each folder's names at theirs. A cut gives each sector one
+of the versions since then, and each file one of its lengths, or a shorter one.
+"""
+
+import shutil
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from trizone.cluster.runtime.local_disk import LocalDisk
+
+SECTOR = 512
+VERSIONS_MAX = 8
+
+
+@dataclass
+class Inode:
+    durable: bytes = b""
+    later: list = field(default_factory=list)
+
+    def observe(self, path):
+        self.later = [*self.later[-VERSIONS_MAX:], path.read_bytes()]
+
+    def after_cut(self, random):
+        versions = [self.durable, *self.later]
+        if all(each == self.durable for each in versions) or random.random() < 0.1:
+            return random.choice(versions)
+        size = len(random.choice(versions))
+        if size > len(self.durable) and random.random() < 0.3:
+            size = random.randint(len(self.durable), size)
+        unit, image = random.choice((SECTOR, 8 * SECTOR)), bytearray()
+        for offset in range(0, size, unit):
+            image += (random.choice(versions)[offset : offset + unit] or self.durable[offset : offset + unit]).ljust(
+                unit, b"\0"
+            )
+        return bytes(image[:size])
+
+
+class WatchedFile:
+    def __init__(self, file, disk, path):
+        self._file, self._disk, self._path, self._inode = file, disk, path, disk.inode(path)
+
+    def __getattr__(self, name):
+        return getattr(self._file, name)
+
+    def write_at(self, offset, data):
+        self._disk.before("write", self._path)
+        self._file.write_at(offset, data)
+
+    def truncate(self, length):
+        self._disk.before("truncate", self._path)
+        self._file.truncate(length)
+
+    def sync(self):
+        self._disk.before("sync", self._path)
+        self._inode.durable, self._inode.later = self._file.read_at(0, self._file.size()), []
+
+
+class PowerCutDisk(LocalDisk):
+    """`stores` is the folder of the stores' folders. `before` is called before each change, and may raise."""
+
+    def __init__(self, stores):
+        self._stores = Path(stores)
+        self._inodes = {}
+        self._durable_names = {}
+        self.before = lambda _operation, _path: None
+
+    def inode(self, path):
+        return self._inodes.setdefault(Path(path), Inode())
+
+    def open(self, path, *, create=False):
+        return WatchedFile(super().open(path, create=create), self, Path(path))
+
+    def note_synced(self, path):
+        """LMDB has synced this file through its own descriptor."""
+        inode = self.inode(path)
+        inode.durable, inode.later = Path(path).read_bytes(), []
+
+    def observe(self):
+        """The kernel may write the files back as they are now."""
+        for path in sorted(self._stores.glob("*/*")):
+            self.inode(path).observe(path)
+
+    def rename(self, source, target):
+        self.before("rename", Path(source))
+        if Path(source).is_dir():
+            self._forget(source)
+        else:
+            self._unlink(target)
+            self._inodes[Path(target)] = self._inodes.pop(Path(source), Inode())
+        super().rename(source, target)
+
+    def remove(self, path):
+        self.before("remove", Path(path))
+        self._unlink(path)
+        super().remove(path)
+
+    def remove_tree(self, path):
+        self._forget(path)
+        super().remove_tree(path)
+
+    def sync_directory(self, path):
+        self.before("sync_directory", Path(path))
+        self._note_names(Path(path))
+
+    def _note_names(self, folder):
+        names = {each.name: None if each.is_dir() else self.inode(each) for each in folder.iterdir()}
+        self._durable_names[folder] = names
+
+    def _unlink(self, path):
+        if Path(path).exists():
+            self.inode(path).observe(Path(path))
+            del self._inodes[Path(path)]
+
+    def _forget(self, folder):
+        self._durable_names.pop(Path(folder), None)
+        self._durable_names.get(self._stores, {}).pop(Path(folder).name, None)
+        self._inodes = {path: inode for path, inode in self._inodes.items() if path.parent != Path(folder)}
+
+    def cut_power(self, random):
+        """All stores are closed. Afterwards, everything is durable."""
+        self.observe()
+        for folder in sorted(self._stores.glob("*")):
+            if folder.name not in self._durable_names.get(self._stores, ()) and random.random() < 0.3:
+                self.remove_tree(folder)
+                continue
+            now = {path.name: self.inode(path) for path in folder.iterdir()}
+            durable = self._durable_names.get(folder, {})
+            for name in sorted(now.keys() | durable.keys()):
+                inode, path = random.choice((now, durable)).get(name), folder / name
+                self._inodes.pop(path, None)
+                if inode is None:
+                    path.unlink(missing_ok=True)
+                else:
+                    path.write_bytes(inode.after_cut(random))
+                    self.note_synced(path)
+            self._note_names(folder)
+        if self._stores.exists():
+            self._note_names(self._stores)
+
+    def wipe(self):
+        shutil.rmtree(self._stores.parent, ignore_errors=True)
+        self._inodes, self._durable_names = {}, {}

@@ -1,0 +1,171 @@
+"""What checkpoints cost, when they are due, and when their records are refused."""
+
+import errno
+import json
+import os
+from contextlib import closing
+from pathlib import Path
+from random import Random
+from unittest.mock import Mock, patch
+
+import pytest
+
+from tests.support.power_cuts import PowerCutDisk
+from tests.support.simulated.disk import SimulatedDisk
+from tests.support.simulated.machine import SeededRandom
+from tests.unit.storagenode.storage.stores import put
+from trizone.storagenode.identity import accept_loss, start_identity
+from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
+from trizone.storagenode.storage.store import StoreBroken, StoreFull
+
+MIB = 1 << 20
+PAGE = os.sysconf("SC_PAGE_SIZE")
+
+
+@pytest.fixture
+def disk(tmp_path):
+    return PowerCutDisk(tmp_path / "partitions")
+
+
+@pytest.fixture
+def stores(disk, tmp_path):
+    return LmdbStores(disk, f"{tmp_path}/partitions", f"{tmp_path}/trash", lambda: 0.0)
+
+
+@pytest.fixture
+def store(stores):
+    with closing(stores.open(1, 1)) as opened:
+        put(opened, **{f"{number:03}": bytes(900) for number in range(300)})
+        opened.checkpoints.begin()()
+        yield opened
+
+
+def overwrite(store, times, seed=1):
+    random = Random(seed)
+    for _ in range(times):
+        put(store, **{f"{random.randrange(300):03}": random.randbytes(900)})
+
+
+def test_pinned_bytes_are_what_the_file_grows_by(store):
+    before = store.space().file
+    for seed in range(3):  # the free list gets a branch page
+        overwrite(store, 200, seed)
+        assert store.checkpoints.pinned_bytes() == pytest.approx(store.space().file - before, rel=0.02)
+    finish = store.checkpoints.begin()
+    overwrite(store, 1)
+    finish()
+    assert 0 < store.checkpoints.pinned_bytes() < 20 * PAGE
+
+
+def test_a_file_stops_growing_while_its_checkpoints_advance(store):
+    sizes = []
+    for seed in range(30):
+        finish = store.checkpoints.begin()
+        overwrite(store, 5, seed)
+        finish()
+        overwrite(store, 20, seed)
+        sizes.append(store.space().file)
+    assert sizes[-1] < 1.1 * sizes[3]
+
+
+def test_a_write_without_space_takes_the_pinned_pages(store):
+    overwrite(store, 20)
+    environment = store._environment
+    write = environment._write
+
+    def needs_old_pages(*given):
+        if store.checkpoints.is_pinning:
+            raise StoreFull("no space")
+        return write(*given)
+
+    with patch.object(environment, "_write", needs_old_pages):
+        put(store, new=bytes(40))
+    assert store.get(b"new") == bytes(40)
+
+
+@pytest.mark.parametrize("name", ["data.mdb", "checkpoint"])
+def test_after_a_failed_sync_no_later_one_counts(disk, store, name):
+    def fail(operation, path):
+        if (operation, path.name) == ("sync", name):
+            raise OSError(errno.EIO, "the disk fails")
+
+    overwrite(store, 1)
+    with patch.object(disk, "before", fail), pytest.raises(StoreBroken):
+        store.checkpoints.begin()()
+    for again in (store.checkpoints.begin(), store.sync):
+        with pytest.raises(StoreBroken):
+            again()
+
+
+def test_an_idle_store_is_opened_and_keeps_its_checkpoint_without_a_write(disk, stores, store):
+    store.close()
+    disk.before = Mock()
+    with closing(stores.open(1, 1)) as again:
+        assert again.checkpoints.is_current
+    assert {call.args[0] for call in disk.before.call_args_list} <= {"sync", "sync_directory"}
+
+
+@pytest.mark.parametrize("damage", ["none", "older record", "older file", "flipped", "empty", "short file", "no file"])
+def test_a_record_that_does_not_fit_its_file_is_refused(stores, store, damage):
+    data, record = (Path(store._environment.path) / name for name in ("data.mdb", "checkpoint"))
+    older = data.read_bytes(), record.read_bytes()
+    for seed in range(3):
+        overwrite(store, 30, seed)
+        store.checkpoints.begin()()
+    store_size = store.space().file
+    store.close()
+    {
+        "none": lambda: None,
+        "older file": lambda: data.write_bytes(older[0].ljust(data.stat().st_size, b"\0")),
+        "older record": lambda: record.write_bytes(older[1]),
+        "flipped": lambda: record.write_bytes(record.read_bytes()[:-1] + b"\1"),
+        "empty": lambda: record.write_bytes(b""),
+        "short file": lambda: os.truncate(data, store_size - PAGE),
+        "no file": data.unlink,
+    }[damage]()
+    assert stores.roll_back(1, 1) == (damage == "none")
+
+
+def test_checkpoints_are_forgotten_once_an_older_release_has_run(stores, store):
+    store.close()
+    disk = SimulatedDisk()
+
+    def start():
+        start_identity(disk, "node", "c", SeededRandom(1), stores.forget_checkpoints)
+        return stores.roll_back(1, 1)
+
+    def run_older_release():
+        with closing(disk.open("node/identity.json")) as file:
+            found = json.loads(file.read_at(0, file.size()))
+            file.truncate(0)
+            file.write_at(0, json.dumps({key: found[key] for key in ("cluster_id", "node", "incarnation")}).encode())
+
+    assert start()
+    assert start()
+    run_older_release()
+    accept_loss(disk, "node", "c")
+    assert not start()
+
+
+@pytest.mark.parametrize(
+    ("store", "short", "action"),
+    [
+        (Unsaved(MIB, 0, False, 10, 10), False, CheckpointStep.TAKE),
+        (Unsaved(MIB, 0, False, 10, 10), True, CheckpointStep.TAKE),
+        (Unsaved(MIB, 0, False, 30, 0), False, None),
+        (Unsaved(MIB, 0, False, 60, 0), False, CheckpointStep.TAKE),
+        (Unsaved(MIB, 2 * MIB, True, 5, 0), False, CheckpointStep.REVOKE),
+        (Unsaved(16 * MIB, 5 * MIB, True, 1, 0), False, CheckpointStep.REVOKE),
+        (Unsaved(16 * MIB, 5 * MIB, True, 5, 0), False, CheckpointStep.TAKE),
+        (Unsaved(64 * MIB, 5 * MIB, True, 0.2, 0), False, CheckpointStep.TAKE),
+        (Unsaved(1024 * MIB, 0, False, 2, 0), False, CheckpointStep.TAKE),
+        (Unsaved(1024 * MIB, 30 * MIB, True, 30, 0), False, None),
+        (Unsaved(1024 * MIB, 33 * MIB, True, 1, 0), False, CheckpointStep.TAKE),
+        (Unsaved(1024 * MIB, MIB, True, 1, 0), True, CheckpointStep.REVOKE),
+        (Unsaved(1024 * MIB, 600 * MIB, True, 1, 0), False, CheckpointStep.REVOKE),
+        (Unsaved(10240 * MIB, 65 * MIB, True, 1, 0), False, CheckpointStep.TAKE),
+    ],
+)
+def test_what_is_due(store, short, action):
+    assert Schedule().decide(store, short_of_space=short) is action
