@@ -94,9 +94,7 @@ class Steps:
         self._wait_for_replicas()
         self._cluster.lose_disk(node)
         with self._timed("rebuild"):
-            began = time.monotonic()
-            wait_until(lambda: any(files_in(node / "partitions")) or any(files_in(node / "snapshots")), "a rebuild")
-            _say("", f"the empty node began its first replica after {time.monotonic() - began:.1f} s")
+            _wait_for_first_replica(node)
             self._wait_for_replicas()
         os.sync()
         stores, snapshots = (_copy(node / name, self._cluster.data.parent) for name in ("partitions", "snapshots"))
@@ -119,8 +117,9 @@ class Steps:
                 done = await asyncio.to_thread(is_rebuilt)
             return clients.result()
 
-        cluster.lose_disk(cluster.nodes[-1])
+        cluster.lose_disk(node := cluster.nodes[-1])
         with self._timed("busy-rebuild"):
+            _wait_for_first_replica(node)
             self._show_latency("p99 rebuilding", uvloop.run(beside_rebuild()))
             self._wait_for_replicas()
 
@@ -243,6 +242,12 @@ class Steps:
         rate = f"{len(measured.latencies) / measured.seconds:,.0f} requests a second for {measured.seconds:.0f} s"
         slowest = f"the slowest took {1e3 * measured.percentile(1):.0f} ms"
         _say(name, f"{1e3 * self.figures[name]:.1f} ms at {rate}; {slowest}; {measured.errors} failed")
+
+
+def _wait_for_first_replica(node: Path) -> None:
+    began = time.monotonic()
+    wait_until(lambda: any(files_in(node / "partitions")) or any(files_in(node / "snapshots")), "a rebuild")
+    _say("", f"the empty node began its first replica after {time.monotonic() - began:.1f} s")
 
 
 def _copy(folder: Path, scratch: Path) -> tuple[int, float]:
