@@ -30,6 +30,7 @@ NO_SITES: Final = (
     "Warning: the application made no request that could be checked. Requests of tests, of fixtures and of code in "
     "folders named test or tests are never disturbed."
 )
+ENDED_EARLY: Final = "Nothing was checked, because the first run of the tests has ended early."
 _SILENCED: Final = ("pytest_runtest_logreport", "pytest_exception_interact")
 
 
@@ -73,16 +74,18 @@ class CheckPlugin:
         """Check the sites after the suite has run, and after coverage tools have finished."""
         self._sites.test_files = {str(item.path) for item in session.items}
         self._run.process.call("begin_check")
-        if (yield).excinfo is not None or session.config.option.collectonly:
+        outcome = yield
+        if outcome.excinfo is not None or session.config.option.collectonly:
+            self._lines = [ENDED_EARLY] if outcome.excinfo is not None else []
             return
         try:
             with _silenced(session.config, self._reports):
                 self._session.run(Runner(self._rerun, 1, TRIALS, REPEATS), _ProgressLine(session.config))
-        except KeyboardInterrupt:
-            session.shouldstop = "the check was interrupted"
+        except KeyboardInterrupt as interruption:
+            outcome.force_exception(interruption)
         self._lines, has_failed = self._session.finish(lambda trial: self._command(session.config, trial))
         self._lines += [] if self._has_sites else [NO_SITES]
-        session.testsfailed += has_failed or bool(session.shouldstop)
+        session.testsfailed += has_failed
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, Any, None]:
