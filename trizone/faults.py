@@ -8,16 +8,14 @@ docs/using/faults.md.
 from __future__ import annotations
 
 import argparse
-import base64
 import builtins
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from decimal import Decimal
 from typing import Any, Literal, Self, TypedDict, Unpack
 
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
-from trizone.cluster.faults.model import Fault, FaultError, FaultStatus
+from trizone.cluster.faults.model import Fault, FaultError, FaultStatus, key_option
 from trizone.errors import ClientError
 
 __all__ = ["Fault", "FaultError", "FaultHandle", "FaultStatus", "Faults", "RequestScope"]
@@ -121,7 +119,7 @@ class Faults:
             FaultError: An argument is wrong, or the cluster cannot set the fault.
         """
         if isinstance(key := options.get("key"), Mapping):
-            options["key"] = {name: _key_value(value) for name, value in key.items()}
+            options["key"] = {name: key_option(value) for name, value in key.items()}
         with _as_fault_error():
             return FaultHandle(self, self._router.add_fault(kind, **options))
 
@@ -494,14 +492,3 @@ def _as_fault_error() -> Iterator[None]:
         yield
     except ClientError as error:
         raise FaultError(str(error)) from None
-
-
-def _key_value(value: Any) -> Any:
-    """Convert a key value of boto3's client or resource for `Fault.key`: binary to base64, and integers and decimals
-    to text.
-    """
-    if isinstance(value, Mapping) and list(value) in (["S"], ["N"], ["B"]):
-        (value,) = value.values()
-    if isinstance(value, bytearray) or hasattr(value, "__bytes__"):
-        return base64.b64encode(bytes(value)).decode()
-    return str(value) if type(value) in (int, Decimal) else value

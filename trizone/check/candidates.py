@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from trizone.check.model import Exchange, Kind, RecordedRun, Site, Trial, rest_of_call
+from trizone.check.model import CallSite, Exchange, Kind, RecordedRun, Trial, rest_of_call
 
 LARGE_LIMIT: Final = 1_000
 """With a lower Limit and no filter, a page of ordinary items cannot reach 1 MB. The caller wants just that many."""
@@ -20,7 +20,7 @@ class Candidate(NamedTuple):
     """A trial, which is more promising the higher its `score`, or the `reason` why this request allows none."""
 
     kind: Kind
-    site: Site
+    site: CallSite
     trial: Trial | None = None
     score: int = 0
     reason: str = ""
@@ -28,8 +28,8 @@ class Candidate(NamedTuple):
 
 def candidates(test: str, run: RecordedRun) -> Iterator[Candidate]:
     """Yield what each request of the application offers, in the order of the requests."""
-    seen, writes, numbers = Counter[Site](), 0, dict[int, int]()
-    deciding: set[tuple[Site, str]] = set()  # reads after which the same function has written
+    seen, writes, numbers = Counter[CallSite](), 0, dict[int, int]()
+    deciding: set[tuple[CallSite, str]] = set()  # reads after which the same function has written
     for position, each in enumerate(run.exchanges):
         if (site := each.site) is None:
             continue

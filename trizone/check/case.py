@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from trizone.check.comparison import Mask, differs, stored
-from trizone.check.model import Ending, Exchange, RecordedRun, Trial, Verdict, at_site, rest_of_call
+from trizone.check.model import Ending, Exchange, RecordedRun, SiteVerdict, Trial, at_site, rest_of_call
 
 BARE_BOOLEAN = "?"
 """The path of a result that is just True."""
@@ -70,7 +70,7 @@ class Case:
         disturbed, before, after = (each.result.keys() for each in endings)
         return disturbed - before - after - {BARE_BOOLEAN} if before == after else set()
 
-    def verdict(self, title: str, dynamodb: str, code: str, *, may_confirm: bool = True) -> Verdict:
+    def verdict(self, title: str, dynamodb: str, code: str, *, may_confirm: bool = True) -> SiteVerdict:
         """Return a verdict, which is confirmed if something has changed and the rule allows that."""
         if self.run.outcome == "stopped":
             effect = f"did not end, and was stopped after {self.run.seconds:.0f} s."
@@ -78,7 +78,7 @@ class Case:
             effect = f"failed: {self.run.failure}"
         else:
             effect = "passed, but left other data than without the fault." if self.has_changed else "still passed."
-        return Verdict(may_confirm and self.has_changed, title, dynamodb, code, effect)
+        return SiteVerdict(may_confirm and self.has_changed, title, dynamodb, code, effect)
 
 
 def position_of(run: RecordedRun, exchange: Exchange) -> int:

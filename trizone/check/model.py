@@ -33,7 +33,7 @@ class Origin(Struct, frozen=True, omit_defaults=True):
     """Of the test's own `Cluster`, if the request is for one."""
 
 
-class Site(Struct, frozen=True, order=True, omit_defaults=True):
+class CallSite(Struct, frozen=True, order=True, omit_defaults=True):
     """A line of the application, or else a shape of request: a table and an expression."""
 
     file: str = ""
@@ -50,7 +50,7 @@ class Site(Struct, frozen=True, order=True, omit_defaults=True):
 class Exchange(Struct, omit_defaults=True):
     """A request on items, and what came of it. `site` is None for the test's own requests."""
 
-    site: Site | None
+    site: CallSite | None
     origin: Origin
     operation: str
     table: str
@@ -112,7 +112,7 @@ class Trial(Struct, frozen=True):
 
     test: str
     kind: Kind
-    site: Site
+    site: CallSite
     fault: str
     occurrence: int
     hidden_write: int = 0
@@ -121,7 +121,7 @@ class Trial(Struct, frozen=True):
     """How often in a row a batch, or its remainder, comes back partly unprocessed."""
 
 
-class Verdict(NamedTuple):
+class SiteVerdict(NamedTuple):
     """What a trial has shown, in sentences for the report."""
 
     is_confirmed: bool
@@ -131,16 +131,16 @@ class Verdict(NamedTuple):
     effect: str
 
 
-class Finding(NamedTuple):
+class SiteFinding(NamedTuple):
     """A verdict with the trial that repeats it. `exchange` is the disturbed one."""
 
     trial: Trial
     exchange: Exchange
-    verdict: Verdict
+    verdict: SiteVerdict
     output: str
 
 
-def at_site(run: RecordedRun, site: Site) -> list[Exchange]:
+def at_site(run: RecordedRun, site: CallSite) -> list[Exchange]:
     """Return the exchanges of one site, in order."""
     return [each for each in run.exchanges if each.site == site]
 

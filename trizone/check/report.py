@@ -7,8 +7,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from trizone.check.model import Finding, Kind, Site, Trial
-from trizone.check.search import Target
+from trizone.check.model import CallSite, Kind, SiteFinding, Trial
+from trizone.check.search import SiteTarget
 from trizone.local.terminal import counted, printable
 
 WIDTH: Final = 110
@@ -48,17 +48,17 @@ ADVICE: Final[Mapping[Kind, tuple[str, str]]] = {
 """For each kind: when it happens on AWS, and the usual fix."""
 
 
-class Report(NamedTuple):
+class CheckReport(NamedTuple):
     """The `targets` that were checked, and the `accepted` ones, which were not."""
 
-    targets: Sequence[Target]
-    accepted: Sequence[Target]
+    targets: Sequence[SiteTarget]
+    accepted: Sequence[SiteTarget]
     reruns: int
     command: Callable[[Trial], str]
     """Gives the command that repeats a trial."""
 
     @property
-    def findings(self) -> list[Finding]:
+    def findings(self) -> list[SiteFinding]:
         """The possible findings and then the confirmed ones, which so stay on the screen, each by their site."""
         found = [each.finding for each in self.targets if each.finding]
         return sorted(found, key=lambda each: (each.verdict.is_confirmed, each.trial.site, each.trial.kind))
@@ -69,7 +69,7 @@ class Report(NamedTuple):
         return sum(each.verdict.is_confirmed for each in self.findings)
 
     @property
-    def not_exercised(self) -> list[Target]:
+    def not_exercised(self) -> list[SiteTarget]:
         """The targets that no trial has disturbed, by their site."""
         return sorted((each for each in self.targets if not each.exercised), key=lambda each: (each.site, each.kind))
 
@@ -79,7 +79,7 @@ def selector(trial: Trial) -> str:
     return f"{trial.kind}@{trial.site}"
 
 
-def text_lines(report: Report, source_line: Callable[[Site], str], *, with_output: bool) -> Iterator[str]:
+def text_lines(report: CheckReport, source_line: Callable[[CallSite], str], *, with_output: bool) -> Iterator[str]:
     """Yield what was not exercised, the findings and a summary. `with_output` adds each failed test's output."""
     by_reason = defaultdict[tuple[Kind, str], list[str]](list)
     for target in report.not_exercised:
@@ -105,7 +105,7 @@ def text_lines(report: Report, source_line: Callable[[Site], str], *, with_outpu
     )
 
 
-def _finding_lines(finding: Finding, source: str, command: str) -> Iterator[str]:
+def _finding_lines(finding: SiteFinding, source: str, command: str) -> Iterator[str]:
     trial, exchange, verdict, _ = finding
     level = "confirmed" if verdict.is_confirmed else "possible"
     yield printable(f"{trial.site}: {level}: {verdict.title} [{trial.kind}]")
@@ -129,7 +129,7 @@ def _wrapped(label: str, text: str) -> list[str]:
     )
 
 
-def json_form(report: Report) -> dict[str, Any]:
+def json_form(report: CheckReport) -> dict[str, Any]:
     """Return the report file's content. docs/using/check.md describes it."""
     return {
         "findings": [_finding_form(each, report.command(each.trial)) for each in reversed(report.findings)],
@@ -138,7 +138,7 @@ def json_form(report: Report) -> dict[str, Any]:
     }
 
 
-def _finding_form(finding: Finding, command: str) -> dict[str, Any]:
+def _finding_form(finding: SiteFinding, command: str) -> dict[str, Any]:
     trial, exchange, verdict, _ = finding
     return _site_form(trial.kind, trial.site) | {
         "table": trial.site.table or exchange.table,
@@ -152,6 +152,6 @@ def _finding_form(finding: Finding, command: str) -> dict[str, Any]:
     }
 
 
-def _site_form(kind: Kind, site: Site) -> dict[str, Any]:
+def _site_form(kind: Kind, site: CallSite) -> dict[str, Any]:
     place = {"file": site.file or None, "line": site.line or None, "function": site.function or None}
     return {"kind": kind, **place, "operation": site.operation, "table": site.table, "expression": site.expression}

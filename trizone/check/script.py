@@ -69,5 +69,6 @@ class Script:
         if exchange.start and exchange.start == self._second_page:
             is_short = trial.fault == "empty-page" or exchange.operation == "ExecuteStatement"
             return "short-page" if is_short else "empty-page"
-        is_repeat = exchange.digest == self._first.digest and exchange.origin.call == self._first.origin.call
+        is_repeat = (exchange.site, exchange.digest) == (trial.site, self._first.digest)
+        is_repeat &= exchange.origin.call == self._first.origin.call
         return trial.fault if is_repeat and self._hits < REPEATS_MAX else ""

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from trizone.check.candidates import candidates
 from trizone.check.case import Case
-from trizone.check.model import Finding, Kind, RecordedRun, Site, Trial
+from trizone.check.model import CallSite, Kind, RecordedRun, SiteFinding, Trial
 from trizone.check.verdicts import judge
 
 KEPT_TRIALS: Final = 6
@@ -35,14 +35,14 @@ class Runner(NamedTuple):
 
 
 @dataclass
-class Target:
+class SiteTarget:
     """One behaviour at one site, and what has become of it. `reason` says why it is not exercised, if it is not."""
 
     kind: Kind
-    site: Site
+    site: CallSite
     reason: str = ""
     exercised: int = 0
-    finding: Finding | None = None
+    finding: SiteFinding | None = None
     waiting: list[tuple[tuple[int, int, int], Trial]] = field(default_factory=list)
     """The trials that are still to run, each after its rank."""
     is_paused: bool = False
@@ -50,20 +50,20 @@ class Target:
 
 
 class _Unjudged(NamedTuple):
-    target: Target
+    target: SiteTarget
     trial: Trial
     run: RecordedRun
     before: RecordedRun
 
 
-class Search:
+class TrialSearch:
     """Give it each test's first run with `learn`, and then call `run`. `targets` is valid after an interruption too."""
 
     def __init__(self) -> None:
-        self.targets: dict[tuple[Kind, Site], Target] = {}
+        self.targets: dict[tuple[Kind, CallSite], SiteTarget] = {}
         self.reruns = 0
         self._undisturbed: dict[str, RecordedRun] = {}  # the latest of each test
-        self._offers = Counter[tuple[Kind, Site, str]]()
+        self._offers = Counter[tuple[Kind, CallSite, str]]()
         self._order = count()
         self._unjudged: list[_Unjudged] = []
 
@@ -72,7 +72,7 @@ class Search:
         if is_comparable:
             self._undisturbed[test] = run
         for each in sorted(candidates(test, run), key=lambda each: -each.score):
-            target = self.targets.setdefault((each.kind, each.site), Target(each.kind, each.site))
+            target = self.targets.setdefault((each.kind, each.site), SiteTarget(each.kind, each.site))
             target.reason = target.reason or each.reason
             if each.trial is not None:
                 # Other tests come before further requests or parameters of one test.
@@ -94,7 +94,7 @@ class Search:
             else:
                 return
 
-    def _try(self, chosen: Mapping[str, Target], runner: Runner) -> None:
+    def _try(self, chosen: Mapping[str, SiteTarget], runner: Runner) -> None:
         if unknown := [test for test in chosen if test not in self._undisturbed]:
             self._undisturbed |= self._rerun(runner, dict.fromkeys(unknown))
             return
@@ -136,7 +136,7 @@ class Search:
             case = Case(trial, run, before, after)
             verdict, known = judge(case), target.finding
             if verdict and (known is None or verdict.is_confirmed > known.verdict.is_confirmed):
-                target.finding = Finding(trial, case.hit, verdict, run.output)
+                target.finding = SiteFinding(trial, case.hit, verdict, run.output)
             if target.finding and target.finding.verdict.is_confirmed:
                 target.waiting = []
 
@@ -146,9 +146,9 @@ class Search:
         return runs
 
 
-def _choose(targets: list[Target], runner: Runner) -> dict[str, Target]:
+def _choose(targets: list[SiteTarget], runner: Runner) -> dict[str, SiteTarget]:
     """Give each target one test, and then a further one, while tests are free and the runner takes more."""
-    chosen: dict[str, Target] = {}
+    chosen: dict[str, SiteTarget] = {}
     for turn in range(runner.trials):
         for target in targets:
             free = (trial.test for _, trial in target.waiting if trial.test not in chosen)

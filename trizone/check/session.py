@@ -13,9 +13,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from trizone.check.model import KINDS, Kind, Site, Trial
-from trizone.check.report import Report, json_form, text_lines
-from trizone.check.search import Runner, Search, Target
+from trizone.check.model import KINDS, CallSite, Kind, Trial
+from trizone.check.report import CheckReport, json_form, text_lines
+from trizone.check.search import Runner, SiteTarget, TrialSearch
 from trizone.cluster.runtime.text_files import decode_text, read_limited
 
 _COMMENT: Final = re.compile(r"(?:#|//|/\*)\s*trizone:\s*accept\b([\w\s,-]*)")
@@ -53,9 +53,9 @@ class CheckSession:
     """Feed `search` the first runs, call `run`, and then `finish`. The constructor raises ValueError for an option."""
 
     def __init__(self, options: CheckOptions) -> None:
-        self.search = Search()
+        self.search = TrialSearch()
         self.options = options
-        self._accepted: list[Target] = []
+        self._accepted: list[SiteTarget] = []
         self._baseline = _read_baseline(options.baseline) if options.baseline else set()
         self._lines = cache(self._read_lines)
         if options.report is not None and not _is_writable(options.report):
@@ -73,7 +73,7 @@ class CheckSession:
 
     def finish(self, command: Callable[[Trial], str]) -> tuple[list[str], bool]:
         """Write the report file. Return the lines to print, and whether the check has failed."""
-        report = Report(list(self.search.targets.values()), self._accepted, self.search.reruns, command)
+        report = CheckReport(list(self.search.targets.values()), self._accepted, self.search.reruns, command)
         lines = list(text_lines(report, lambda site: self._source(site, 0), with_output=bool(self.options.only)))
         if self.options.only and not (report.targets or report.accepted):
             lines.append(f"Warning: no call site matches {' or '.join(map(repr, self.options.only))}.")
@@ -84,12 +84,12 @@ class CheckSession:
                 return [*lines, f"Error: {self.options.report} cannot be written: {error.strerror}."], True
         return lines, report.confirmed > 0
 
-    def _is_selected(self, target: Target) -> bool:
+    def _is_selected(self, target: SiteTarget) -> bool:
         places = (str(target.site), target.site.file or target.site.table)
         names = {target.kind, *places, *(f"{target.kind}@{place}" for place in places)}
         return not self.options.only or any(each.removeprefix("./") in names for each in self.options.only)
 
-    def _is_accepted(self, target: Target) -> bool:
+    def _is_accepted(self, target: SiteTarget) -> bool:
         site = target.site
         listed = _ListedSite(target.kind, site.file, site.function, site.operation, site.table, site.expression)
         above = self._source(site, 1).lstrip()
@@ -99,7 +99,7 @@ class CheckSession:
                 return True
         return listed.identity() in self._baseline
 
-    def _source(self, site: Site, lines_above: int) -> str:
+    def _source(self, site: CallSite, lines_above: int) -> str:
         lines, number = self._lines(site.file) if site.file else [], site.line - lines_above
         return lines[number - 1] if 0 < number <= len(lines) else ""
 

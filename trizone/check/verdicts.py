@@ -12,7 +12,7 @@ from typing import Final
 
 from trizone.check.case import Case, position_of, rest_after
 from trizone.check.comparison import Mask, differs, stored, written
-from trizone.check.model import REMAINDERS, Exchange, Kind, RecordedRun, Site, Values, Verdict, at_site
+from trizone.check.model import REMAINDERS, CallSite, Exchange, Kind, RecordedRun, SiteVerdict, Values, at_site
 from trizone.check.script import REPEATS_MAX
 
 RETRY_WITHIN: Final = 3
@@ -20,7 +20,7 @@ RETRY_WITHIN: Final = 3
 _CONFLICT_ERROR: Final = re.compile("TransactionCancel|TransactionConflict|Transaction cancelled")
 
 
-def judge(case: Case) -> Verdict | None:
+def judge(case: Case) -> SiteVerdict | None:
     """Return what the trial has shown, or None if the code has handled the behaviour."""
     if (verdict := _RULES[case.trial.kind](case)) is None and case.run.outcome == "stopped":
         dynamodb = f"answered {_request(case.hit)} as the fault {case.hit.fault} does."
@@ -32,13 +32,18 @@ def _request(exchange: Exchange) -> str:
     return f"the {exchange.operation} on {exchange.table}"
 
 
-def _unprocessed(case: Case) -> Verdict | None:
+def _unprocessed(case: Case) -> SiteVerdict | None:
     last, hit = case.hits[-1], case.hit
     dynamodb = f"left {len(hit.left)} of the {len(hit.keys)} items of {_request(hit)} unprocessed."
-    lost = {key for each in case.hits for key in each.left}
+    left = {key for each in case.hits for key in each.left}
+    lost, is_next = set(left), True
     for each in case.later(hit):
-        is_related = each.operation == hit.operation or each.origin.call == hit.origin.call != ""
-        if each.site is not None and is_related and each.writes == hit.writes and not each.error:
+        is_alike = each.site is not None and each.writes == hit.writes
+        is_next &= is_alike
+        # A later test may well send the same items, so they count only where they look like the rest.
+        is_rest = each.operation == hit.operation and left.issuperset(each.keys)
+        is_same_call = bool(case.run.endings) and each.origin.call == hit.origin.call
+        if is_alike and (is_next or is_rest or is_same_call) and not each.error:
             lost -= set(each.keys) - set(each.left)
     if not lost:
         return _after_following(case, "a batch in parts gives another result", dynamodb)
@@ -46,7 +51,7 @@ def _unprocessed(case: Case) -> Verdict | None:
     return _dropped(case, last, "the rest of a batch is never sent", dynamodb, code)
 
 
-def _short_page(case: Case) -> Verdict | None:
+def _short_page(case: Case) -> SiteVerdict | None:
     hit, starts = case.hit, {each.start for each in case.later(case.hit)}
     dynamodb = f"ended a page of {_request(hit)} early, with a key to continue from."
     last = next((each for each in case.hits if each.next not in starts), None)
@@ -54,7 +59,7 @@ def _short_page(case: Case) -> Verdict | None:
         dynamodb = f"answered {_request(hit)} with a page that has no items, but a key to continue from."
     if len(case.hits) >= REPEATS_MAX > 2 * len(at_site(case.controls[1], case.trial.site)) and last:
         effect = f"would not have ended, so the fault was lifted after {REPEATS_MAX} requests."
-        return Verdict(True, "the first page is read for ever", dynamodb, "asked again without that key.", effect)
+        return SiteVerdict(True, "the first page is read for ever", dynamodb, "asked again without that key.", effect)
     if last is None:
         return _after_following(case, "several pages give another result", dynamodb)
     if not (case.has_changed or case.has_other_result or (last is hit and not case.endings())):
@@ -63,7 +68,7 @@ def _short_page(case: Case) -> Verdict | None:
     return _dropped(case, last, "later pages are never read", dynamodb, code)
 
 
-def _after_following(case: Case, title: str, dynamodb: str) -> Verdict | None:
+def _after_following(case: Case, title: str, dynamodb: str) -> SiteVerdict | None:
     """Judge code that has asked for everything. Tests may count requests, so only other data confirms a bug."""
     if not case.has_changed or case.has_raised or case.new_paths() or not _is_followed_in_call(case):
         return None
@@ -75,7 +80,7 @@ def _is_followed_in_call(case: Case) -> bool:
     return not (hit.next and hit.origin.call) or any(each.start == hit.next for each in rest_after(case.run, hit))
 
 
-def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -> Verdict | None:
+def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -> SiteVerdict | None:
     """Judge code that has not taken up what `last` left to do. It may have passed that on to its caller."""
     hit, has_looked = case.hit, case.run.looked.get(last.origin.request)
     if case.run.outcome == "stopped":
@@ -108,7 +113,7 @@ def _has_noticed(case: Case, write: Exchange) -> bool:
     return case.has_other_result if case.endings() else case.has_failed and not case.later(write)
 
 
-def _lost_reply(case: Case) -> Verdict | None:
+def _lost_reply(case: Case) -> SiteVerdict | None:
     hit = case.hit
     retry = next((each for each in case.later(hit) if (each.site, each.keys) == (hit.site, hit.keys)), None)
     if retry is None or (hit.origin.call != retry.origin.call and hit.digest != retry.digest):
@@ -134,7 +139,7 @@ def _change(first: Values, second: Values) -> str:
     return f"{path} became {first[path]} and then {second[path]}" if path else "the item changed again"
 
 
-def _stale_read(case: Case) -> Verdict | None:
+def _stale_read(case: Case) -> SiteVerdict | None:
     hit, run = case.hit, case.run
     rest = rest_after(run, hit)
     if not (case.has_changed and case.twins):
@@ -160,7 +165,7 @@ def _stale_read(case: Case) -> Verdict | None:
     return None
 
 
-def _conflict(case: Case) -> Verdict | None:
+def _conflict(case: Case) -> SiteVerdict | None:
     hit = case.hit
     rest = rest_after(case.run, hit) if hit.origin.call else case.later(hit)[:RETRY_WITHIN]
     if any(each.writes and (each.site == hit.site or each.keys == hit.keys) for each in rest):
@@ -174,7 +179,7 @@ def _conflict(case: Case) -> Verdict | None:
     return case.verdict("a cancelled transaction is ignored", dynamodb, code, may_confirm=not may_be_passed_on)
 
 
-def _duplicate_batch(case: Case) -> Verdict | None:
+def _duplicate_batch(case: Case) -> SiteVerdict | None:
     site, (before, after) = case.trial.site, case.controls
     dynamodb = "delivered a batch of stream records twice."
     mask = case.mask
@@ -194,7 +199,7 @@ def _duplicate_batch(case: Case) -> Verdict | None:
     return None
 
 
-def _changes(run: RecordedRun, site: Site, mask: Mask) -> list[tuple[Values, Values]]:
+def _changes(run: RecordedRun, site: CallSite, mask: Mask) -> list[tuple[Values, Values]]:
     """Return each item before and after each write of the site that has changed it."""
     items, changes = dict[str, Values](), []
     for each in run.exchanges:
@@ -205,13 +210,13 @@ def _changes(run: RecordedRun, site: Site, mask: Mask) -> list[tuple[Values, Val
     return changes
 
 
-def _raising(run: RecordedRun, site: Site) -> int:
+def _raising(run: RecordedRun, site: CallSite) -> int:
     """Count the failed conditions at the site after which the handler has raised."""
     stacks = (run.endings.get(each.origin.request) for each in at_site(run, site) if each.is_condition_failed)
     return sum(1 for stack in stacks if stack and stack[0] and stack[0].has_raised)
 
 
-_RULES: Final[Mapping[Kind, Callable[[Case], Verdict | None]]] = {
+_RULES: Final[Mapping[Kind, Callable[[Case], SiteVerdict | None]]] = {
     "unprocessed": _unprocessed,
     "short-page": _short_page,
     "lost-reply": _lost_reply,

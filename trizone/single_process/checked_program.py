@@ -10,6 +10,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import IO, Final, Literal
 
@@ -20,6 +21,7 @@ from trizone import check
 from trizone.check.model import Exchange, RecordedRun, Trial
 from trizone.check.search import Plan, Runner
 from trizone.check.session import CheckSession
+from trizone.cluster.runtime.tasks import start, unwrap
 from trizone.cluster.system.processes import guarding_group
 from trizone.launcher.greeting import say
 from trizone.launcher.options import UpOptions
@@ -179,15 +181,12 @@ class _Program:
         """Return the exit code as a shell reports it, and whether the command has ended by itself."""
         timeout_s = None if self._usual_s is None else TIMEOUT_S + SLOWDOWN_MAX * self._usual_s
         with guarding_group(process.pid):
-            ending, stopping = (
-                asyncio.create_task(asyncio.to_thread(process.wait)),
-                asyncio.create_task(self._stop.wait()),
-            )
+            ending, stopping = start(partial(asyncio.to_thread, process.wait)), start(self._stop.wait)
             done, _ = await asyncio.wait([ending, stopping], timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
             stopping.cancel()
             with suppress(ProcessLookupError, PermissionError):
                 os.killpg(process.pid, signal.SIGKILL)  # what it has left behind would disturb the next run
-            code = await ending
+            code = unwrap(await ending)
         return code if code >= 0 else 128 - code, ending in done
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeAlias
 
 import orjson
 
-from trizone.check.model import Exchange, Origin, Site, Values
+from trizone.check.model import CallSite, Exchange, Origin, Values
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import canonical_value
 from trizone.router.apis.dynamodb import DYNAMODB
@@ -48,9 +48,9 @@ def exchange_of(
     """Describe a request. Without an `origin`, its site is its shape."""
     first, writes = members[0], any(each.writes for each in members)
     table, expression = ", ".join(sorted({each.table for each in members})), _expression(body)
-    site: Site | None = Site(table=_RANDOM_PART.sub("*", table), operation=operation, expression=expression)
+    site: CallSite | None = CallSite(table=_RANDOM_PART.sub("*", table), operation=operation, expression=expression)
     if origin is not None:
-        site = Site(origin.file, origin.line, origin.function, operation=operation) if origin.file else None
+        site = CallSite(origin.file, origin.line, origin.function, operation=operation) if origin.file else None
     is_page = operation in ("Query", "Scan") or (operation == "ExecuteStatement" and not writes)
     group = DYNAMODB.specs[operation].group
     exchange = Exchange(

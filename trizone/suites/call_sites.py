@@ -23,7 +23,7 @@ class SourceFile(NamedTuple):
     name: str = ""
 
 
-class Caller(NamedTuple):
+class CallerFrame(NamedTuple):
     """A frame of the application, and the line at which it was when the stack was read."""
 
     frame: FrameType
@@ -39,13 +39,13 @@ class CallSites:
         self._root = root
         self._files: dict[str, SourceFile] = {}
 
-    def callers(self, frame: FrameType | None) -> tuple[list[Caller], bool]:
+    def callers(self, frame: FrameType | None) -> tuple[list[CallerFrame], bool]:
         """Return the application's frames, outermost first, and whether test code has called that one.
 
         The search ends with the thread or task. There are none if the innermost code outside the libraries is a test's
         or a fixture's.
         """
-        found: list[Caller] = []
+        found: list[CallerFrame] = []
         is_test_inside = False
         while frame is not None:
             role, name = self._file(frame.f_code.co_filename)
@@ -61,7 +61,7 @@ class CallSites:
             elif role == "test" or is_test_inside:
                 return found[::-1], True
             elif not (found and found[-1].frame.f_code.co_name.startswith("<") and found[-1].file == name):
-                found.append(Caller(frame, name, frame.f_lineno))
+                found.append(CallerFrame(frame, name, frame.f_lineno))
             else:  # a comprehension is a part of its function
                 found[-1] = found[-1]._replace(frame=frame)
             frame = frame.f_back

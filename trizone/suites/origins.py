@@ -17,13 +17,13 @@ from typing import Any, Final, Literal, TypeAlias
 import msgspec
 
 from trizone.check.model import REMAINDERS, Ending, Origin, Trial
-from trizone.suites.call_sites import Caller, CallSites
+from trizone.suites.call_sites import CallerFrame, CallSites
 from trizone.suites.patches import Patches
 from trizone.suites.results import ReturnWatch, WatchedReply
 
 TRIGGER_MODULE: Final = "trizone.handlers.thread_sink"
 _Method: TypeAlias = Callable[..., Any]
-_STARTED_BY: Final = ContextVar[tuple[Caller, ...]]("trizone_started_by", default=())
+_STARTED_BY: Final = ContextVar[tuple[CallerFrame, ...]]("trizone_started_by", default=())
 """The application's frames that have started this task, or given this work to a thread."""
 _REQUEST: Final = ContextVar("trizone_request", default="")
 
@@ -82,7 +82,7 @@ class Origins:
                 _REQUEST.set(request)
         return dumps(msgspec.to_builtins(origin))
 
-    def _callers(self) -> list[Caller]:
+    def _callers(self) -> list[CallerFrame]:
         if self.is_paused:
             return []
         callers, is_complete = self._sites.callers(sys._getframe())
@@ -117,7 +117,7 @@ class Origins:
         watched.on_look = partial(self._looked.__setitem__, request, True)
         return watched
 
-    def _trigger(self, callers: list[Caller]) -> Literal["", "mapping", "direct"]:
+    def _trigger(self, callers: list[CallerFrame]) -> Literal["", "mapping", "direct"]:
         """Say whether a stream's handler is running. If a test has called it, a trial calls it a second time."""
         if any(each.f_globals.get("__name__") == TRIGGER_MODULE for each in _frames_from(callers[0].frame)):
             return "mapping"
@@ -140,7 +140,7 @@ class Origins:
         return ""
 
 
-def _started_by(callers: list[Caller], work: _Method, /, *arguments: Any, **keywords: Any) -> Any:
+def _started_by(callers: list[CallerFrame], work: _Method, /, *arguments: Any, **keywords: Any) -> Any:
     token = _STARTED_BY.set(tuple(callers))
     try:
         return work(*arguments, **keywords)

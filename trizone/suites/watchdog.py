@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import signal
 import sys
 import threading
@@ -11,6 +10,7 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any, Final
 
+from trizone.cluster.system.processes import raise_in_thread
 from trizone.suites.call_sites import CallSites
 
 BUSY_TIMEOUT_S: Final = 3.0
@@ -57,7 +57,7 @@ class Watchdog:
         self.has_fired = True
         for thread, top in sys._current_frames().items():
             if thread != threading.get_ident() and self._sites.callers(top)[0] and thread not in self._older_threads:
-                ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(StoppedError))
+                raise_in_thread(thread, StoppedError)
         # A loop may catch everything. The next line of its `except` block raises again, from outside the `try`.
         for caller in self._sites.callers(frame)[0]:
             caller.frame.f_trace = _raise_at_line

@@ -6,11 +6,11 @@ from itertools import count
 
 import pytest
 
-from trizone.check.model import Exchange, Origin, RecordedRun, Site
+from trizone.check.model import CallSite, Exchange, Origin, RecordedRun
 from trizone.check.search import Runner
 from trizone.check.session import CheckOptions, CheckSession
 
-SITE = Site("app.py", 3, "charge", operation="UpdateItem")
+SITE = CallSite("app.py", 3, "charge", operation="UpdateItem")
 
 
 def write(fault="", **item):

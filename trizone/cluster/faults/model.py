@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Iterable, Mapping
+from decimal import Decimal
 from typing import Annotated, Any, Final, Literal, NamedTuple
 
 import msgspec
@@ -161,6 +163,15 @@ def fault_from(fields: object) -> Fault:
         return msgspec.convert(fields, Fault)
     except msgspec.ValidationError as error:
         raise FaultError(f"The fault {name} has a wrong value: {str(error).replace('$.', '')}.") from None
+
+
+def key_option(value: Any) -> Any:
+    """Convert a key value of boto3's client or resource for `Fault.key`: binary to base64, and numbers to text."""
+    if isinstance(value, Mapping) and list(value) in (["S"], ["N"], ["B"]):
+        (value,) = value.values()
+    if isinstance(value, bytearray) or hasattr(value, "__bytes__"):
+        return base64.b64encode(bytes(value)).decode()
+    return str(value) if type(value) in (int, Decimal) else value
 
 
 def check_known(noun: str, name: str, known: Iterable[str]) -> None:

@@ -62,6 +62,13 @@ def _killing_at_exit(target: int) -> Iterator[None]:
         yield
 
 
+def raise_in_thread(thread: int, error: type[BaseException]) -> None:
+    """Make the thread with this identifier raise the error when it next runs Python code."""
+    import ctypes
+
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(error))
+
+
 def declare_open(file: Path) -> None:
     """Let `has_open` and `is_running` find this process, until it ends."""
     if not has_proc():
