@@ -16,6 +16,7 @@ SOURCE_MAX: Final = 160
 NOT_EXERCISED_MAX: Final = 20
 """How many sites the text lists for each reason. The JSON has all."""
 
+NOTHING_APPLIES: Final = "no behaviour can change what these requests do in the tests"
 ADVICE: Final[Mapping[Kind, tuple[str, str]]] = {
     "unprocessed": (
         "A batch is cut short when a partition or table is throttled, or when a read exceeds 16 MB. SDKs do not retry "
@@ -53,6 +54,8 @@ class CheckReport(NamedTuple):
 
     targets: Sequence[SiteTarget]
     accepted: Sequence[SiteTarget]
+    other_sites: Sequence[CallSite]
+    """Those whose requests in these tests can meet no behaviour."""
     reruns: int
     command: Callable[[Trial], str]
     """Gives the command that repeats a trial."""
@@ -84,10 +87,12 @@ def text_lines(report: CheckReport, source_line: Callable[[CallSite], str], *, w
     by_reason = defaultdict[tuple[Kind, str], list[str]](list)
     for target in report.not_exercised:
         by_reason[target.kind, target.reason or "the check was interrupted"].append(str(target.site))
-    for (kind, reason), all_sites in sorted(by_reason.items()):
+    groups = [(f"{reason} [{kind}]", sites) for (kind, reason), sites in sorted(by_reason.items())]
+    groups += [(NOTHING_APPLIES, list(map(str, report.other_sites)))] if report.other_sites else []
+    for reason, all_sites in groups:
         sites = list(dict.fromkeys(all_sites))
         more = f" and {len(sites) - NOT_EXERCISED_MAX} more" if sites[NOT_EXERCISED_MAX:] else ""
-        yield f"not exercised: {reason} [{kind}]"
+        yield f"not exercised: {reason}"
         yield from _wrapped("  ", ", ".join(sites[:NOT_EXERCISED_MAX]) + more)
     if unseen := [kind for kind in ADVICE if all(each.kind != kind for each in (*report.targets, *report.accepted))]:
         yield from _wrapped("not exercised: ", f"no request could meet {', '.join(unseen)}")
@@ -134,7 +139,8 @@ def json_form(report: CheckReport) -> dict[str, Any]:
     return {
         "findings": [_finding_form(each, report.command(each.trial)) for each in reversed(report.findings)],
         "accepted": [_site_form(each.kind, each.site) for each in report.accepted],
-        "not_exercised": [_site_form(each.kind, each.site) | {"reason": each.reason} for each in report.not_exercised],
+        "not_exercised": [_site_form(each.kind, each.site) | {"reason": each.reason} for each in report.not_exercised]
+        + [_site_form(None, each) | {"reason": NOTHING_APPLIES} for each in report.other_sites],
     }
 
 
@@ -152,6 +158,6 @@ def _finding_form(finding: SiteFinding, command: str) -> dict[str, Any]:
     }
 
 
-def _site_form(kind: Kind, site: CallSite) -> dict[str, Any]:
+def _site_form(kind: Kind | None, site: CallSite) -> dict[str, Any]:
     place = {"file": site.file or None, "line": site.line or None, "function": site.function or None}
     return {"kind": kind, **place, "operation": site.operation, "table": site.table, "expression": site.expression}

@@ -61,6 +61,7 @@ class TrialSearch:
 
     def __init__(self) -> None:
         self.targets: dict[tuple[Kind, CallSite], SiteTarget] = {}
+        self.sites: set[CallSite] = set()
         self.reruns = 0
         self._undisturbed: dict[str, RecordedRun] = {}  # the latest of each test
         self._offers = Counter[tuple[Kind, CallSite, str]]()
@@ -69,6 +70,7 @@ class TrialSearch:
 
     def learn(self, test: str, run: RecordedRun, *, is_comparable: bool) -> None:
         """Note a test's sites. Unless the run `is_comparable` with later ones, the test is run again before a trial."""
+        self.sites.update(each.site for each in run.exchanges if each.site is not None)
         if is_comparable:
             self._undisturbed[test] = run
         for each in sorted(candidates(test, run), key=lambda each: -each.score):

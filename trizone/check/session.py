@@ -73,7 +73,9 @@ class CheckSession:
 
     def finish(self, command: Callable[[Trial], str]) -> tuple[list[str], bool]:
         """Write the report file. Return the lines to print, and whether the check has failed."""
-        report = CheckReport(list(self.search.targets.values()), self._accepted, self.search.reruns, command)
+        covered = {each.site for each in (*self.search.targets.values(), *self._accepted)}
+        others = [] if self.options.only else sorted(self.search.sites - covered)
+        report = CheckReport(list(self.search.targets.values()), self._accepted, others, self.search.reruns, command)
         lines = list(text_lines(report, lambda site: self._source(site, 0), with_output=bool(self.options.only)))
         if self.options.only and not (report.targets or report.accepted):
             lines.append(f"Warning: no call site matches {' or '.join(map(repr, self.options.only))}.")

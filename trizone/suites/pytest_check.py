@@ -60,7 +60,6 @@ class CheckPlugin:
         self._error: BaseException | None = None  # the current test's first
         self._usual_s: float | None = None  # during a rerun
         self._slowest_setup_s = 0.0
-        self._has_sites = False
         self._lines: list[str] = []
 
     @pytest.hookimpl(tryfirst=True)
@@ -84,7 +83,7 @@ class CheckPlugin:
         except KeyboardInterrupt as interruption:
             outcome.force_exception(interruption)
         self._lines, has_failed = self._session.finish(lambda trial: self._command(session.config, trial))
-        self._lines += [] if self._has_sites else [NO_SITES]
+        self._lines += [] if self._session.search.sites else [NO_SITES]
         session.testsfailed += has_failed
 
     @pytest.hookimpl(hookwrapper=True)
@@ -93,7 +92,6 @@ class CheckPlugin:
         self._begin(None, is_rerun=False)
         yield
         run = self._end()
-        self._has_sites |= any(each.site for each in run.exchanges)
         if "trizone_faults" not in getattr(item, "fixturenames", ()):
             self._items[item.nodeid] = item, run.seconds
             self._session.search.learn(item.nodeid, run, is_comparable=False)
