@@ -15,6 +15,7 @@ from typing import Final
 from trizone.cluster.settings import DEFAULT_LOG_BYTES_MAX
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.snapshots.copier import has_state
 from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, KEEP_FOR_LIVE, SegmentAges, adapted_bound, first_needed
 
 LIVE_TIMEOUT_S: Final = 5.0
@@ -55,7 +56,8 @@ class LogTrimmer:
         """Record which segments are full and what log replicas no longer need, then trim."""
         self._ages.observe(self._log.oldest_segment, self._log.current_segment, self._clock.boottime())
         if self._log.size > DEFAULT_LOG_BYTES_MAX // 4 or self._space.log_bound > DEFAULT_LOG_BYTES_MAX:
-            self._adapt_bound(self._space.log_bound, sum(hosted.store.space().live for hosted in self._replicas))
+            stored = sum(hosted.store.space().live for hosted in self._replicas if has_state(hosted))
+            self._adapt_bound(self._space.log_bound, stored)
         self._release_log_replica_entries()
         self.trim()
 
