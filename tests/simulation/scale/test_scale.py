@@ -22,7 +22,7 @@ def test_a_cluster_starts_and_heals(seed):
 
 @pytest.mark.slow
 def test_a_planner_that_overlooks_steady_partitions_is_found():
-    with patch.object(members, "_steady_ones_to_change", return_value=()):
+    with patch.object(members, "_steady_ones_on", return_value=()):
         (violation,) = run_scale(1, ScalePlan(seconds=1, nodes=9, partitions_per_node=3)).violations
     assert "are not rebuilt" in violation
 
