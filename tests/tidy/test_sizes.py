@@ -12,6 +12,7 @@ TEST_LINES_MAX = 600
 PUBLIC_METHODS_MAX = 20
 LARGE_CLASSES = {
     "autoadmin/executor.py:Control": "the one writer of the catalog, with the view of the nodes that its plans need",
+    "autoadmin/plans/situation.py:Situation": "read-only values that the planners share, each computed once per plan",
     "router/partiql/build.py:_Builder": "the parser calls one method for each rule of the grammar",
     "storagenode/log/node_log.py:NodeLog": "each kind of record has its methods, and all share one order on disk",
     "storagenode/replicas/hosted.py:HostedReplica": "the one shell that performs a replica's effects",
