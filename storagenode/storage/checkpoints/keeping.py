@@ -109,7 +109,7 @@ class Checkpoints:
                 self.taken += 1
             finally:
                 if previous is not pin:
-                    (previous if self.recorded else pin).abort()
+                    (previous if self._pin is pin else pin).abort()
 
     def _sync_file(self) -> None:
         """Sync through a descriptor of its own, because py-lmdb would hold up resizes and the closing meanwhile."""
