@@ -26,10 +26,12 @@ class Candidate(NamedTuple):
     reason: str = ""
 
 
-def candidates(test: str, run: RecordedRun) -> Iterator[Candidate]:
-    """Yield what each request of the application offers, in the order of the requests."""
+def candidates(test: str, run: RecordedRun, deciding: set[tuple[CallSite, str]]) -> Iterator[Candidate]:
+    """Yield what each request of the application offers, in the order of the requests.
+
+    `deciding` gathers, over all tests, the reads after which a function has written, each with that function.
+    """
     seen, writes, numbers = Counter[CallSite](), 0, dict[int, int]()
-    deciding: set[tuple[CallSite, str]] = set()  # reads after which the same function has written
     for position, each in enumerate(run.exchanges):
         if (site := each.site) is None:
             continue
@@ -91,12 +93,17 @@ def _hidden_write(exchanges: list[Exchange], position: int) -> int | None:
     """Return the position of the last write that this read could miss, if the application has made it.
 
     A lag hides all later writes too, and no read of an index can be spared, so neither may be the test's in between.
+    A read of several items misses all writes of that call, since the last may be one that it does not return.
     """
-    read = exchanges[position]
+    read, found = exchanges[position], None
     for earlier in reversed(range(max(0, position - LOOK_BACK), position)):
         each = exchanges[earlier]
+        if found is not None and not (read.group and "" != each.origin.call == exchanges[found].origin.call):
+            break
         if each.writes and not each.error and any(key.startswith(tuple(read.keys)) for key in each.keys):
-            return earlier if each.site is not None else None
+            if each.site is None:
+                break
+            found = earlier
         if each.lag == read.lag == "stale-index":
-            return None
-    return None
+            break
+    return found

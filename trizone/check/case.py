@@ -70,6 +70,13 @@ class Case:
         disturbed, before, after = (each.result.keys() for each in endings)
         return disturbed - before - after - {BARE_BOOLEAN} if before == after else set()
 
+    def has_lost_a_flag(self) -> bool:
+        """Return whether a part of the call's result, such as "complete", is true only in the undisturbed runs."""
+        if not (endings := self.endings()):
+            return False
+        disturbed, before, after = (each.result for each in endings)
+        return any(before[path] == after.get(path) == "True" for path in before.keys() - disturbed if "*" not in path)
+
     def verdict(self, title: str, dynamodb: str, code: str, *, may_confirm: bool = True) -> SiteVerdict:
         """Return a verdict, which is confirmed if something has changed and the rule allows that."""
         if self.run.outcome == "stopped":

@@ -65,6 +65,7 @@ class TrialSearch:
         self.reruns = 0
         self._undisturbed: dict[str, RecordedRun] = {}  # the latest of each test
         self._offers = Counter[tuple[Kind, CallSite, str]]()
+        self._deciding: set[tuple[CallSite, str]] = set()
         self._order = count()
         self._unjudged: list[_Unjudged] = []
 
@@ -73,7 +74,7 @@ class TrialSearch:
         self.sites.update(each.site for each in run.exchanges if each.site is not None)
         if is_comparable:
             self._undisturbed[test] = run
-        for each in sorted(candidates(test, run), key=lambda each: -each.score):
+        for each in sorted(candidates(test, run, self._deciding), key=lambda each: -each.score):
             target = self.targets.setdefault((each.kind, each.site), SiteTarget(each.kind, each.site))
             target.reason = target.reason or each.reason
             if each.trial is not None:

@@ -19,6 +19,7 @@ from trizone.check.search import Runner, SiteTarget, TrialSearch
 from trizone.cluster.runtime.text_files import decode_text, read_limited
 
 _COMMENT: Final = re.compile(r"(?:#|//|/\*)\s*trizone:\s*accept\b([\w\s,-]*)")
+_SOURCE_SUFFIXES: Final = (".py", ".js", ".cjs", ".mjs", ".ts")
 
 
 class CheckOptions(NamedTuple):
@@ -60,6 +61,8 @@ class CheckSession:
         self._lines = cache(self._read_lines)
         if options.report is not None and not _is_writable(options.report):
             raise ValueError(f"The report cannot be written to {options.report}; name a file in a folder that exists.")
+        if options.report is not None and options.report.suffix in _SOURCE_SUFFIXES:  # its own name was left out
+            raise ValueError(f"The report would replace the source file {options.report}; name a JSON file.")
         for each in options.only:
             if re.fullmatch("[a-z-]+@.*", each) and each.partition("@")[0] not in KINDS:
                 raise ValueError(f"There is no kind {each.partition('@')[0]!r}; the kinds are {', '.join(KINDS)}.")

@@ -83,13 +83,15 @@ def _is_followed_in_call(case: Case) -> bool:
 def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -> SiteVerdict | None:
     """Judge code that has not taken up what `last` left to do. It may have passed that on to its caller."""
     hit, has_looked = case.hit, case.run.looked.get(last.origin.request)
-    if case.run.outcome == "stopped":
-        return case.verdict(title, dynamodb, code)
+    if case.run.outcome == "stopped":  # code that has taken up the first remainder may be in a long backoff
+        return case.verdict(title, dynamodb, code) if last is hit else None
     if any(part in REMAINDERS for path in case.new_paths() for part in path.split(".")):
         return None
     if has_looked is False and last is hit:
         return case.verdict(title, dynamodb, code)
     if case.has_raised or case.new_paths() or (hit.writes and _has_noticed(case, last)):
+        return None
+    if last is hit and case.has_lost_a_flag():
         return None
     if any(twin.next and all(each.start != twin.next for each in rest_after(run, twin)) for run, twin in case.twins):
         if hit.origin.call and last is hit:
@@ -98,6 +100,11 @@ def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -
     if case.endings():
         depths = range(1, len(case.run.endings[hit.origin.request]))
         is_unclear = any(map(case.new_paths, depths))  # an inner function has returned the rest
+        inner = filter(None, map(case.endings, depths))
+        if case.has_other_result and any(each[0].has_raised > each[1].has_raised for each in inner):
+            if case.endings()[0].result:
+                return None  # an error has become another answer, such as a status 500
+            is_unclear = True
     elif has_looked is None:
         is_unclear = last is hit and any(each.start for each in at_site(case.controls[1], case.trial.site))
     else:
@@ -167,8 +174,11 @@ def _stale_read(case: Case) -> SiteVerdict | None:
 
 def _conflict(case: Case) -> SiteVerdict | None:
     hit = case.hit
-    rest = rest_after(case.run, hit) if hit.origin.call else case.later(hit)[:RETRY_WITHIN]
-    if any(each.writes and (each.site == hit.site or each.keys == hit.keys) for each in rest):
+    if hit.origin.call:  # the next transaction of a loop is no retry
+        is_retried = _attempts(case.run, hit) > min((_attempts(*twin) for twin in case.twins), default=1)
+    else:
+        is_retried = any(_is_alike(each, hit) for each in case.later(hit)[:RETRY_WITHIN])
+    if is_retried:
         return None
     if case.has_raised or _has_noticed(case, hit) or any(each.has_raised for each in case.endings()):
         return None
@@ -177,6 +187,15 @@ def _conflict(case: Case) -> SiteVerdict | None:
     dynamodb = f"cancelled {_request(hit)}, because another request was writing one of its items."
     code = "neither tried again nor told its caller."
     return case.verdict("a cancelled transaction is ignored", dynamodb, code, may_confirm=not may_be_passed_on)
+
+
+def _attempts(run: RecordedRun, write: Exchange) -> int:
+    """Count the writes like this one in its call into the application."""
+    return sum(each.origin.call == write.origin.call and _is_alike(each, write) for each in run.exchanges)
+
+
+def _is_alike(each: Exchange, write: Exchange) -> bool:
+    return each.writes and (each.site == write.site or each.keys == write.keys)
 
 
 def _duplicate_batch(case: Case) -> SiteVerdict | None:

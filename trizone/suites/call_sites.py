@@ -54,6 +54,8 @@ class CallSites:
             if role == "library":
                 if frame.f_code.co_name == "_run" and _module(frame) == "asyncio.events":
                     break  # whoever runs the event loop need not have started this task
+                if frame.f_code.co_name == "_call_unwatched" and _module(frame) == "trizone.suites.results":
+                    return found[::-1], True  # a handler's second call is no part of its first
                 # A test's patch of botocore, as is common with moto, is not the author of the request.
                 is_test_inside &= not (frame.f_code.co_name == "_api_call" and _module(frame) == "botocore.client")
             elif role == "test" and not found:

@@ -118,19 +118,22 @@ class Origins:
         return watched
 
     def _trigger(self, callers: list[CallerFrame]) -> Literal["", "mapping", "direct"]:
-        """Say whether a stream's handler is running. If a test has called it, a trial calls it a second time."""
+        """Say whether a stream's handler is running. If a test has called it, this line's trial repeats the call."""
         if any(each.f_globals.get("__name__") == TRIGGER_MODULE for each in _frames_from(callers[0].frame)):
             return "mapping"
         for frame, _, _ in callers:
             if (arguments := _stream_arguments(frame)) is None:
                 continue
             # The name leads to the handler with its decorators, which may be what makes it safe to repeat.
-            handler: Any = frame.f_globals.get(frame.f_code.co_name)
+            handler: Any = frame.f_globals.get(name := frame.f_code.co_name)
+            if _is_method(frame):
+                handler = getattr(frame.f_locals.get(frame.f_code.co_varnames[0]), name, None)
             code = getattr(handler, "__code__", None)
             called = next((each for each in _frames_from(frame) if each.f_code is code), None)
             if called is None or frame.f_code.co_flags & (inspect.CO_COROUTINE | inspect.CO_GENERATOR):
                 continue
-            if self._repeats is not None and self._returns is not None:
+            site = self._repeats.site if self._repeats else None
+            if site and (site.file, site.line) == callers[-1][1:] and self._returns is not None:
                 self._repeats = None
                 self._returns.watch([called])
                 with suppress(Exception):  # an event that cannot be copied is used again as it is
@@ -154,9 +157,13 @@ def _frames_from(frame: FrameType | None) -> Iterator[FrameType]:
         frame = frame.f_back
 
 
+def _is_method(frame: FrameType) -> bool:
+    return frame.f_code.co_varnames[:1] in (("self",), ("cls",))
+
+
 def _stream_arguments(frame: FrameType) -> list[Any] | None:
-    """Return the frame's positional arguments, if the first is an event of a DynamoDB stream."""
-    names = frame.f_code.co_varnames[: frame.f_code.co_argcount]
+    """Return the frame's positional arguments after any `self`, if the first is an event of a DynamoDB stream."""
+    names = frame.f_code.co_varnames[_is_method(frame) : frame.f_code.co_argcount]
     event = frame.f_locals.get(names[0]) if 0 < len(names) <= 2 else None
     records = event.get("Records") if type(event) is dict else None
     is_event = type(records) is list and records and type(records[0]) is dict and "dynamodb" in records[0]

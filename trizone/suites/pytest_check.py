@@ -59,7 +59,7 @@ class CheckPlugin:
         self._reports: list[pytest.TestReport] = []
         self._error: BaseException | None = None  # the current test's first
         self._usual_s: float | None = None  # during a rerun
-        self._slowest_setup_s = 0.0
+        self._slowest_fixtures_s = 0.0
         self._lines: list[str] = []
 
     @pytest.hookimpl(tryfirst=True)
@@ -106,15 +106,21 @@ class CheckPlugin:
 
     @pytest.hookimpl(hookwrapper=True, trylast=True)
     def pytest_runtest_call(self) -> Generator[None, Any, None]:
-        """Limit the time of a rerun. What follows the test is its cleaning up."""
+        """Limit the time of a rerun."""
         with self._limited():
             yield
-        self._origins.is_paused = True
 
     @pytest.hookimpl(hookwrapper=True, trylast=True)
     def pytest_runtest_setup(self) -> Generator[None, Any, None]:
         """Limit the time of a rerun's fixtures, which may call the application too."""
-        with self._limited(self._slowest_setup_s):
+        with self._limited(self._slowest_fixtures_s):
+            yield
+
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_teardown(self) -> Generator[None, Any, None]:
+        """Limit the time of a rerun's cleaning up, which may wait for work that a fault has cut short."""
+        self._origins.is_paused = True
+        with self._limited(self._slowest_fixtures_s):
             yield
 
     @pytest.hookimpl(hookwrapper=True)
@@ -126,8 +132,8 @@ class CheckPlugin:
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         """Note the outcome of a phase or a subtest in the first run."""
         self._reports.append(report)
-        if report.when == "setup":
-            self._slowest_setup_s = max(self._slowest_setup_s, report.duration)
+        if report.when != "call":
+            self._slowest_fixtures_s = max(self._slowest_fixtures_s, report.duration)
 
     @pytest.hookimpl(trylast=True)
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:

@@ -17,6 +17,8 @@ from trizone.check.model import REMAINDERS, Ending, Values
 
 DEPTH_MAX: Final = 6
 LEAVES_MAX: Final = 2_000
+LIST_LEAVES_MAX: Final = 500
+"""For each list inside a result, so that a long list of items does not hide the page token after it."""
 TEXT_MAX: Final = 200
 _RETURNS: Final = ("RETURN_VALUE", "RETURN_CONST")
 _SUSPENSIONS: Final = ("YIELD_VALUE", "RESUME")
@@ -129,4 +131,5 @@ def _leaves(path: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
             yield path, repr(value)[:TEXT_MAX]
         return
     for name, member in members:
-        yield from _leaves(f"{path}.{name}", member, depth - 1)
+        is_list = isinstance(member, list)
+        yield from islice(_leaves(f"{path}.{name}", member, depth - 1), LIST_LEAVES_MAX if is_list else None)

@@ -10,6 +10,8 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any, Final
 
+from _pytest.outcomes import Failed
+
 from trizone.cluster.system.processes import raise_in_thread
 from trizone.suites.call_sites import CallSites
 
@@ -21,8 +23,8 @@ REPEAT_INTERVAL_S: Final = 1.0
 _TIMERS: Final = {signal.ITIMER_REAL: signal.SIGALRM, signal.ITIMER_VIRTUAL: signal.SIGVTALRM}
 
 
-class StoppedError(BaseException):
-    """Raised in a test that has run for too long."""
+class StoppedError(Failed):
+    """Raised in a test that has run for too long. It is no `Exception`, yet pytest still ends the other fixtures."""
 
 
 class Watchdog:

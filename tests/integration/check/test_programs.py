@@ -18,11 +18,11 @@ def test_exactly_the_marked_lines_are_found(tmp_path):
 
 
 def test_a_mapping_of_the_tests_own_cluster_delivers_twice(tmp_path):
-    checked = check(tmp_path, "shop_tests.py", "-k", "mapping")
+    checked = check(tmp_path, "shop_tests.py", "-k", "mapping or two_events")
     assert checked.findings() == marked("handlers.py"), checked.output
 
 
 def test_a_test_that_spins_is_stopped_and_reported(tmp_path):
     checked = check(tmp_path, "endless_tests.py")
     assert {file for file, _, _ in checked.findings()} == {"endless.py", "batches.py"}, checked.output
-    assert "did not end, and was stopped" in checked.output
+    assert checked.output.count("did not end, and was stopped") == 2

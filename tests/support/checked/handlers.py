@@ -68,4 +68,14 @@ def note_behind_a_decorator(_event, _context):
     table().put_item(Item=key(uuid.uuid4().hex, "notes") | {"seen": 1})
 
 
+class Tally:
+    def handle(self, event, _context):
+        for record in event["Records"]:
+            if record["eventName"] == "INSERT":
+                table().put_item(Item=key("note", "notes") | {"seen": 1})
+            else:
+                values = {"UpdateExpression": "ADD seen :one", "ExpressionAttributeValues": {":one": 1}}
+                table().update_item(Key=key("note", "notes"), **values)  # finds duplicate-batch lost-reply
+
+
 HANDLERS = [value for name, value in globals().items() if name.startswith("note_")]

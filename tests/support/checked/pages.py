@@ -96,6 +96,23 @@ def page_as_http():
     return {"body": json.dumps({"items": names(page["Items"]), "next": str(page.get("LastEvaluatedKey", ""))})}
 
 
+def page_of_many_values():
+    page = table.query(**ALL)
+    return [list(range(2_000)) for _ in page["Items"]], page.get("LastEvaluatedKey")
+
+
+def page_or_a_status():
+    try:
+        return {"statusCode": 200, "body": " ".join(list_or_raise())}
+    except OverflowError:
+        return {"statusCode": 500, "body": "too many"}
+
+
+def page_and_whether_it_is_all():
+    page = table.query(**ALL)
+    return {"items": names(page["Items"]), "complete": "LastEvaluatedKey" not in page}
+
+
 def page_whole():
     return table.query(**ALL)
 

@@ -76,4 +76,17 @@ def register_with_a_marker(email):
     return False
 
 
+def join_and_count(email):
+    table.put_item(Item=key("user", email) | {"email": email})
+    table.put_item(Item=key("joined", "log"))
+    return table.query(IndexName="by-email", KeyConditionExpression=Key("email").eq(email))["Count"]  # finds stale-read
+
+
+def ship_unless_held():
+    if table.get_item(Key=key("a"))["Item"]["n"]:  # finds stale-read
+        return False
+    table.put_item(Item=key("parcel"))
+    return True
+
+
 SAVERS = [save_and_get, save_and_query, save_and_get_strongly, save_and_poll]

@@ -74,6 +74,24 @@ def test_paging(filled):
     assert pages.page_whole()["Count"] == 4
 
 
+def test_a_token_after_a_long_page(filled):
+    assert len(pages.page_of_many_values()[0]) == 4
+
+
+def test_a_flag_for_a_page(filled):
+    assert pages.page_and_whether_it_is_all()["items"] == NAMES
+
+
+def test_a_status_for_a_page(filled):
+    assert pages.page_or_a_status()["statusCode"] == 200
+
+
+@each([writes.add_to_each_and_swallow, writes.add_to_each_and_retry])
+def test_adding_in_a_loop(program, filled):
+    program(NAMES)
+    assert stored("n") == [1, 1, 1, 1]
+
+
 @each(writes.COUNTERS)
 def test_counting(program, filled):
     program()
@@ -95,6 +113,19 @@ def test_reading_back_through_the_application(filled):
     assert reads.load() == 5
 
 
+def test_joining(empty):
+    assert reads.join_and_count("ada@example.com") == 1
+
+
+def test_shipping(filled):
+    assert reads.ship_unless_held()
+
+
+def test_shipping_what_is_held(filled):
+    reads.save(1)
+    assert not reads.ship_unless_held()
+
+
 @each([reads.bump_blindly, reads.bump_with_a_condition])
 def test_bumping(program, filled):
     program()
@@ -111,6 +142,12 @@ def test_registering(program, empty):
 def test_a_handler_that_the_test_calls(program, empty):
     program({"Records": [{"eventID": "1", "dynamodb": {}}]}, None)
     assert stored("seen") == [1]
+
+
+def test_a_method_that_gets_two_events(empty):
+    for name in ("INSERT", "MODIFY"):
+        handlers.Tally().handle({"Records": [{"eventName": name, "dynamodb": {}}]}, None)
+    assert stored("seen") == [2]
 
 
 @each(handlers.HANDLERS)

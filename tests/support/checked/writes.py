@@ -94,6 +94,21 @@ def count_and_swallow_further_out():
         _increment()
 
 
+def add_to_each_and_swallow(names):
+    for name in names:
+        with suppress(CANCELLED):
+            update = {"TableName": "shop", "Key": typed(name), **ADD}
+            client.transact_write_items(TransactItems=[{"Update": update}])  # finds conflict
+
+
+def add_to_each_and_retry(names):
+    left = list(names)
+    while left:
+        with suppress(CANCELLED):
+            client.transact_write_items(TransactItems=[{"Update": {"TableName": "shop", "Key": typed(left[0]), **ADD}}])
+            del left[0]
+
+
 def create_strictly():
     table.put_item(Item=key("new"), ConditionExpression="attribute_not_exists(pk)")  # finds lost-reply
     return True

@@ -78,6 +78,21 @@ def test_a_baseline_that_is_no_report_is_refused(tmp_path, content):
         CheckSession(CheckOptions(tmp_path, baseline=file))
 
 
+def test_a_report_never_replaces_a_source_file(tmp_path):
+    with pytest.raises(ValueError, match="would replace the source file"):
+        CheckSession(CheckOptions(tmp_path, report=tmp_path / "test_app.py"))
+
+
+def test_a_long_backoff_between_the_attempts_of_a_batch_confirms_nothing(tmp_path):
+    def batch(keys, fault=""):
+        left = list(keys[1:]) if fault else []
+        return Exchange(SITE, Origin(), "BatchWriteItem", "t", "", keys, list(keys), "batch", fault=fault, left=left)
+
+    stopped = RecordedRun([batch("abc", "unprocessed"), batch("bc", "unprocessed")], "stopped")
+    text, has_failed = checked(tmp_path, lambda: RecordedRun([batch("abc")], "passed"), lambda: stopped)
+    assert (has_failed, "app.py:3: possible: the test does not end" in text) == (False, True)
+
+
 def test_texts_from_the_application_cannot_steer_the_terminal(tmp_path):
     (tmp_path / "app.py").write_text("\n\ncharge('\x1b[2J')\n")
     failed = RecordedRun([write("lost-reply", n="\x1b[1m"), write(n="2")], "assertion", "\x1b[31m", "\x1b[32m")
