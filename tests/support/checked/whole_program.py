@@ -20,4 +20,5 @@ for name in sys.argv[1:]:
         assert getattr(pages, name)() == shop_tests.NAMES
     else:
         (getattr(writes, name, None) or getattr(reads, name))()
+        assert table.get_item(Key={"pk": "p", "sk": "a"}, ConsistentRead=True)["Item"]["n"] <= 1
     client.delete_table(TableName="shop")
