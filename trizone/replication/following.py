@@ -68,7 +68,7 @@ def _accept(state: State, message: Append, effects: EffectsBuilder) -> tuple[boo
     last = previous + len(message.entries)
     state.matched = max(state.matched, last)
     transitions.adopt_commit(state, message.commit)
-    state.held = max(state.held, min(message.held, state.commit, state.durable))
+    state.held_by_peers = max(state.held_by_peers, min(message.held, state.commit))
     return True, last, 0
 
 

@@ -202,7 +202,7 @@ class Leadership:
         if starts_with_snapshot and progress.next == 1 <= commit and not self._membership.is_log_only(peer):
             first = max(first, 2)
         elif not progress.match and self._is_new_log_replica(peer):
-            first = max(first, commit + 1)
+            first = max(first, self._skipped_by_log_replica(commit) + 1)
         if progress.next < first:
             progress.become_probing(first, lowest=True)
             return self._append(peer, progress, (), commit)
@@ -215,6 +215,23 @@ class Leadership:
 
     def _is_new_log_replica(self, peer: int) -> bool:
         return self._membership.is_log_only(peer) and peer in self._membership.learners
+
+    def _skipped_by_log_replica(self, commit: int) -> int:
+        """Return the last position that a new log replica may skip. It takes over what its predecessor had to keep."""
+        has_predecessor = any(map(self._membership.is_log_only, self._membership.voters))
+        return min(commit, self._on_two_full_voters(commit)) if has_predecessor else commit
+
+    def _on_two_full_voters(self, own: int) -> int:
+        """Return the last position that two full voters hold, of each set if joint. The leader holds up to `own`.
+
+        A learner does not count: it cannot be elected, so nobody could get the entries from it.
+        """
+
+        def second_highest(voters: tuple[int, ...]) -> int:
+            full = (voter for voter in voters if not self._membership.is_log_only(voter))
+            return sorted([0, 0, *(own if voter == self.replica else self.match_of(voter) for voter in full)])[-2]
+
+        return min(map(second_highest, self._membership.sets()))
 
     def fetched(self, peer: int, entries: Sequence[Entry], commit: int) -> Append | None:
         """Return the Append with the entries read for a `Fetch`, or None if the read failed or is out of date."""
@@ -276,14 +293,13 @@ class Leadership:
         progress.become_probing(known if known >= self._log.first_position else self._log.last_position + 1)
 
     def advance_held(self, durable: int, now: float) -> tuple[int, ...]:
-        """Raise the position that all live full members hold, and at least two. Return the log replicas to notify.
+        """Raise the position that all live full members hold, and two full voters. Return the log replicas to notify.
 
-        While only one full member is live, a log replica has the only other copy of new writes, and must keep it.
+        While only one full voter is live, a log replica has the only other copy of new writes, and must keep it.
         """
         full = {peer: each.match for peer, each in self._progress.items() if not self._membership.is_log_only(peer)}
         live = [match for peer, match in full.items() if now - self._confirmed_at(peer) < LIVE_PEER_TIMEOUT_S]
-        on_two_disks = sorted([0, 0, *full.values(), durable if self._is_full_replica else 0])[-2]
-        held = min(durable, on_two_disks, *live)
+        held = min(durable, self._on_two_full_voters(durable), *live)
         if held <= self._held:
             return ()
         self._held = held

@@ -91,8 +91,8 @@ class State:
         """When it last became a follower. This counts as contact with the leader before the first heartbeat."""
         self.leader_commit = 0
         """The commit position in the leader's latest append, even if that append was rejected."""
-        self.held = 0
-        """On a log replica, the position up to which all live full replicas have the log, so that it may trim."""
+        self.held_by_peers = 0
+        """On a log replica, the position up to which enough full replicas have the log, as the leader has said."""
         self.doubt = Doubt(doubt_seconds)
         self.is_contradicted = False
         """A leader's log differs in a committed entry, so a majority has lost data. No append is answered any more."""
@@ -182,6 +182,11 @@ class State:
     def follows(self, epoch: int) -> bool:
         """Return whether it follows the leader of `epoch`. Only then does its node confirm that leader's lease."""
         return epoch == self.epoch and self.leader not in (0, self.replica)
+
+    @property
+    def held(self) -> int:
+        """The position up to which a log replica may trim. It follows the flushes, as no further Append may come."""
+        return min(self.held_by_peers, self.durable)
 
     def in_sync(self, now: float) -> bool:
         """Return whether this replica votes, is in contact with a leader or a majority, and has what is committed."""

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from tests.unit.replication.leaders import acknowledge, leading
-from trizone.replication.changes import AddLearner
+from tests.unit.replication.leaders import acknowledge, entries, leading, member
+from trizone.replication.changes import AddLearner, Promote
 from trizone.replication.membership import Member
-from trizone.replication.messages import AppendReply
+from trizone.replication.messages import Append, AppendReply
 
 
 def with_log_replica():
@@ -34,3 +34,46 @@ def test_a_log_replica_keeps_what_only_one_full_replica_has():
     acknowledge(it, 4)
     it.perform(it.replica.sending.send_trim_position(100.0))  # 2 and 3 have long been silent
     assert it.replica.sending.append_for(4, 1000).held == on_both < it.replica.last_position
+
+
+def change(it, step, *peers):
+    """Make the change, and let these peers acknowledge each of its entries."""
+    it.perform(it.replica.reconfiguration.change(step, 1.0))
+    for _ in range(2):
+        it.flush()
+        for peer in peers:
+            acknowledge(it, peer)
+        it.settle()
+
+
+def standing_in():
+    """The log replica 4 votes instead of 3. Then 2 falls silent. Returns the leader and the last position of 2."""
+    it = with_log_replica()
+    acknowledge(it, 4)
+    change(it, Promote((1, 2, 4)), 2, 4)
+    return it, it.replica.last_position
+
+
+def test_a_log_replica_keeps_what_only_one_full_voter_and_a_learner_have():
+    """If the leader were lost, the log replica would have to update 2, because a learner cannot be elected."""
+    it, on_both = standing_in()
+    change(it, AddLearner(Member(5, 105)), 4, 5)
+    it.perform(it.replica.sending.send_trim_position(100.0))
+    assert it.replica.sending.append_for(4, 1000).held == on_both < it.replica.commit
+
+
+def test_a_second_log_replica_gets_what_only_one_full_voter_and_the_first_have():
+    it, on_both = standing_in()
+    change(it, AddLearner(Member(5, 105, log_only=True)), 4)
+    it.replica.sending.append_for(5, 1000)
+    it.perform(it.replica.step(AppendReply(5, 1, it.replica.epoch, False, 0), 1.0))
+    assert it.replica.sending.append_for(5, 1000).previous_position == on_both < it.replica.commit
+
+
+def test_entries_that_arrive_with_leave_to_trim_them_are_released_once_flushed():
+    """An idle partition gets no further Append, and would keep its node's whole log from being trimmed."""
+    it = member()
+    it.perform(it.replica.step(Append(2, 1, 1, 0, 0, entries(1, 3), 3, held=3), 0.0))
+    assert it.replica.held == 0
+    it.flush()
+    assert it.replica.held == 3
