@@ -27,7 +27,8 @@ class Health:
     for nodes that nobody hears. `lost`: silent nodes whose replicas must be rebuilt elsewhere. `successors`: for a lost
     node, the node that started under its name with an empty disk.
 
-    `draining`: nodes that the operator wants emptied, whether they are live or not.
+    `draining`: nodes that the operator wants emptied, whether they are live or not. `heard`: nodes that report, or that
+    a reporting node hears.
     """
 
     live: frozenset[int] = frozenset()
@@ -36,6 +37,7 @@ class Health:
     lost: frozenset[int] = frozenset()
     draining: frozenset[int] = frozenset()
     successors: Mapping[int, int] = field(default_factory=dict)
+    heard: frozenset[int] = frozenset()
 
     @cached_property
     def usable(self) -> frozenset[int]:
@@ -67,6 +69,7 @@ def health(topology: Topology, view: View, now: float, replace_after: float) -> 
         frozenset(node for node, seconds in silence.items() if seconds >= replace_after) | frozenset(successors),
         frozenset(node.id for node in topology.nodes.values() if node.draining),
         successors,
+        view.heard_lately(now),
     )
 
 

@@ -43,12 +43,16 @@ class Budget:
 
     @classmethod
     def of(cls, situation: Situation) -> Budget:
-        """The configured limits minus the changes in progress. One that waits for keys copies nothing, and may last."""
+        """The configured limits minus the changes in progress.
+
+        One that waits for keys copies nothing, and may last. So does a log replica's partition that has no leader.
+        """
         under_way = [
             partition
             for partition in situation.unsteady
             if situation.is_under_way(partition)
             and not (situation.is_frozen(partition) or situation.awaits_keys(partition))
+            and (partition.id in situation.leaders or all(map(_is_full, partition.wanted_voters)))
         ]
         stand_ins = sum(_is_stand_in(situation, partition) for partition in under_way)
         allowed = situation.rules.rebuilds_at_once
@@ -212,7 +216,11 @@ def _returned(situation: Situation, partition: Partition, leader: LeaderSeen) ->
     if partition.change not in (MembershipChange.REPLACE, MembershipChange.DRAIN):
         return None
     back = partition.replaced
-    if back is None or not situation.is_usable(back):
+    if back is None:
+        return None
+    # A node that only other nodes hear is never lost, so the wait for it would have no end.
+    is_heard = back.node in situation.health.heard and situation.awaits_return(partition)
+    if not (situation.is_usable(back) or is_heard):
         return None
     if back.node in situation.short_of_space and back.replica not in leader.voters:
         return None  # it would be abandoned again at once

@@ -9,7 +9,7 @@ import pytest
 from tests.support.samples.autoadmin import nodes
 from tests.support.samples.autoadmin_scene import LAST_REPORT, RULES, Scene
 from trizone.autoadmin.catalog.actions import AddReplica, ChangeLeaving, ReleaseReplicas
-from trizone.autoadmin.plans.members import STAND_INS_AT_ONCE
+from trizone.autoadmin.plans.members import STAND_INS_AT_ONCE, Budget
 from trizone.autoadmin.plans.situation import Situation
 from trizone.autoadmin.plans.summary import summary
 from trizone.autoadmin.plans.view import View
@@ -147,3 +147,19 @@ def test_many_log_replicas_join_at_once_on_both_spare_nodes():
     scene.report(list(scene.catalog.topology.nodes), LAST_REPORT)
     steps = scene.members_steps(scene.silence([1], LAST_REPORT, SOON))
     assert sorted(step.node for step in steps) == sorted([2, 3] * (STAND_INS_AT_ONCE // 2))
+
+
+def test_a_node_that_returns_but_cannot_reach_auto_admin_votes_again():
+    scene, silent, log, now = standing_in()
+    scene.report(list(scene.view.nodes), now, heard_nodes=[silent.node])
+    assert scene.members_steps(now) == [ChangeLeaving(1, (log.replica,))]
+    scene.perform(*scene.members_steps(now))
+    assert scene.members_steps(now) == []
+
+
+def test_partitions_with_a_log_replica_and_no_leader_do_not_hold_up_rebuilds():
+    scene, _, _, now = standing_in()
+    scene.leads.clear()
+    scene.report(list(scene.view.nodes), now)
+    budget = Budget.of(Situation.of(scene.catalog.topology, scene.view, now, RULES))
+    assert (budget.rebuilds, budget.stand_ins) == (RULES.rebuilds_at_once, STAND_INS_AT_ONCE)
