@@ -74,8 +74,12 @@ class Disks:
         return frozenset(filter(self.excess, self._of))
 
     def allows(self, source: int, target: int, added: int) -> bool:
-        """Return whether a move leaves the target's disk enough headroom. One within a disk changes nothing."""
-        return self._of.get(source) is self._of.get(target) or self._headroom_with(target, added) >= HEADROOM_WANTED
+        """Return whether a move leaves the target's disk enough headroom.
+
+        One within a disk needs only the space for a second copy, beside those of the other moves under way.
+        """
+        is_within = self._of.get(source) is self._of.get(target)
+        return self._headroom_with(target, added) >= (0 if is_within else HEADROOM_WANTED)
 
     def relieves(self, source: int, target: int, added: int) -> bool:
         """Return whether a move off a filling disk goes to another, which stays clearly better off than that one is."""

@@ -175,6 +175,16 @@ def test_nodes_on_one_nearly_full_disk_still_share_the_replicas():
     assert loads(at_rest([1] * 10, 2, joining=1, first=volume, second=volume)) == [5 * GB, 5 * GB]
 
 
+def test_moves_within_one_disk_never_fill_it_together():
+    world = World(Random(1), [GB] * 10, 2, joining=1)
+    volume = Volume(100 * GB, foreign=71 * GB)
+    world.volumes = dict.fromkeys(world.zone, volume)
+    for _ in range(60):
+        world.tick()
+        assert world.free(volume) > 0
+    assert loads(world) == [5 * GB, 5 * GB]
+
+
 def test_a_disk_that_other_programs_have_mostly_filled_takes_small_tables():
     world = at_rest([0.1] * 10, 2, joining=1, first=Volume(1000 * GB, 950 * GB), second=Volume(1000 * GB))
     assert is_level(loads(world))
