@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
 from tests.simulation.control_plane import test_membership
 from tests.simulation.control_plane.test_membership import log_replicas, run
+from tests.simulation.faults.storm import Storm
+from tests.simulation.harness.shape import TRIMMING, Shape
+from tests.simulation.scenarios.storm import Features, Plan, run_storm
 from trizone.autoadmin.plans.situation import Situation
 from trizone.storagenode.catch_up import waiting_for
 from trizone.storagenode.snapshots import trimmer
@@ -129,3 +133,22 @@ def test_a_node_that_flaps_while_auto_admin_restarts_copies_nothing(seed):
         assert installed(made) == 0
 
     run((1, 3, 1), story, seed=seed, log_bytes_max=64 << 20)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(2))
+def test_a_storm_with_outages_that_are_long_enough_for_log_replicas(seed, monkeypatch):
+    stood_in, awaits_return = [], Situation.awaits_return
+
+    def noted(situation, partition):
+        stood_in.append(awaits_return(situation, partition))
+        return stood_in[-1]
+
+    monkeypatch.setattr(Situation, "awaits_return", noted)
+    monkeypatch.setattr(Storm, "_downtime", lambda storm: storm.random.choice((0.05, 1.0, 12.0, 20.0)))
+    shape = Shape((3, 3, 1), partitions=3, settings=TRIMMING, split_pause=(10.0, 20.0))
+    weights = {"kill node": 4, "power loss": 2, "kill auto-admin": 0.5}
+    plan = Plan(seconds=60, clients=3, think=(0.1, 0.6), pause=(2.0, 6.0), weights=weights, shape=shape)
+    outcome = run_storm(seed, replace(plan, features=Features()))
+    assert not outcome.violations, outcome.report()
+    assert any(stood_in)

@@ -173,7 +173,6 @@ class Scenario(ABC):
         for name in sorted(self.storm.drained):
             await self.storm.stop_draining(name)
         moving = any(self.storm.counts[kind] for kind in MOVING) or self.cluster.shape.replace_after < REPLACE_SECONDS
-        moving |= max(self.cluster.shape.zones) > 2  # log replicas may have stood in
         moving |= max(self.cluster.shape.zones) > 1 and self.storm.counts["full disk"] > 0
         await self.settled(MOVED_SECONDS if moving else SERVES_AGAIN_SECONDS)
 
@@ -192,6 +191,7 @@ class Scenario(ABC):
         """Wait until every partition serves with equal replicas. Raises Failed.
 
         Splits while a node was down leave its zone uneven. The moves that follow get `MOVED_SECONDS`, like all others.
+        So does a partition in which a log replica has stood in.
         """
         cluster, moves, only_moves_left = self.cluster, set(), False
 
@@ -201,6 +201,8 @@ class Scenario(ABC):
             has_split = any(each.parent for each in partitions)
             for each in partitions:
                 if each.leaving and (each.parent or (has_split and each.change is MembershipChange.BALANCE)):
+                    moves.add(each.id)
+                if any(place.log_only for place in each.replicas):
                     moves.add(each.id)
             only_moves_left |= bool(moves) and all_served(cluster) and converged(cluster, except_for=moves)
             return converged(cluster)

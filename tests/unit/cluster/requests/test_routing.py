@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import NamedTuple
 
 import pytest
@@ -163,6 +164,14 @@ def test_after_a_break_the_next_replica_is_asked() -> None:
 def test_the_choice_of_a_node_for_eventual_reads(owed: dict[int, int], expected: int) -> None:
     loads = {node: NodeLoad(range(count)) for node, count in owed.items()}
     assert Routes().any_node(PLACE, loads, now=0.0) == expected
+
+
+def test_a_busy_leader_s_eventual_reads_go_neither_to_a_log_replica_nor_to_the_one_it_stands_in_for() -> None:
+    place = partition(1, ZERO, ONES, nodes=(1, 2, 3, 4), preferred=2)
+    *full, log = place.replicas
+    place = replace(place, replicas=(*full, replace(log, log_only=True)), leaving=(full[0].replica,))
+    loads = {2: NodeLoad(range(1_000)), 3: NodeLoad(range(10))}
+    assert Routes().any_node(place, loads, now=0.0) == 3
 
 
 def test_reads_that_any_replica_can_do_avoid_suspected_nodes() -> None:
