@@ -78,10 +78,14 @@ def _successors(topology: Topology, live: frozenset[int], silence: Mapping[int, 
 
     The silent node's disk was wiped or replaced, so it never returns.
 
-    The match is by name because addresses are reassigned, for example among containers.
+    The match is by name because addresses are reassigned, for example among containers. If the address matches too, the
+    wait is shorter, since two processes cannot serve one address.
     """
     live_by_name = {topology.nodes[node].name: node for node in sorted(live)}
     for node, seconds in silence.items():
         successor = live_by_name.get(topology.nodes[node].name)
-        if successor is not None and seconds >= SUCCESSOR_SILENCE_S:
+        if successor is None:
+            continue
+        has_its_address = topology.nodes[successor].address == topology.nodes[node].address
+        if seconds >= (SILENT_SECONDS if has_its_address else SUCCESSOR_SILENCE_S):
             yield node, successor

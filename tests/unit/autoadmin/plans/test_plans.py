@@ -22,7 +22,7 @@ from trizone.autoadmin.catalog.changes import Catalog, with_node, without_table
 from trizone.autoadmin.catalog.membership import with_draining
 from trizone.autoadmin.plans.health import SUCCESSOR_SILENCE_S
 from trizone.autoadmin.plans.performing import perform
-from trizone.autoadmin.plans.view import DEAF_SECONDS
+from trizone.autoadmin.plans.view import DEAF_SECONDS, SILENT_SECONDS
 from trizone.cluster.catalog.topology import DropOrder, MembershipChange, NodePlace, Partition
 from trizone.cluster.wire import common_pb2, node_pb2
 
@@ -195,17 +195,18 @@ def test_zones_are_shared_only_when_one_has_no_node_left() -> None:
     assert (back.node, back.change) == (lost.node, MembershipChange.ZONE)
 
 
-def test_a_wiped_node_is_replaced_at_once_by_the_one_of_its_name_and_forgotten() -> None:
+@pytest.mark.parametrize(("address", "wait"), [(nodes()[0].address, SILENT_SECONDS), ("other:1", SUCCESSOR_SILENCE_S)])
+def test_a_wiped_node_is_replaced_at_once_by_the_one_of_its_name_and_forgotten(address, wait) -> None:
     scene = Scene(nodes(1), 2)
     everyone = [1, 2, 3]
     scene.report(everyone, LAST_REPORT)
     scene.lead_elsewhere(1)
     scene.view = scene.view.without(1)
-    new = with_node(scene.catalog, replace(nodes()[0], id=77))
+    new = with_node(scene.catalog, replace(nodes()[0], id=77, address=address))
     assert new is not None
     scene.catalog = scene.catalog.after(new)
-    soon = LAST_REPORT + SUCCESSOR_SILENCE_S
-    for second in range(1, int(SUCCESSOR_SILENCE_S) + 1):
+    soon = LAST_REPORT + wait
+    for second in range(1, int(wait) + 1):
         scene.report([2, 3, 77], LAST_REPORT + second)
     assert scene.members_steps(soon - 0.001) == []
     old = [_place(scene.partition(id_), 1) for id_ in (1, 2)]
