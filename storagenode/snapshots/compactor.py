@@ -26,14 +26,14 @@ RETRY_INTERVAL_MAX_S: Final = 3600.0
 SPARSE_FACTOR: Final = 1.35
 SPARSE_BYTES: Final = 512 << 10
 """A sparse store exceeds its estimated compact size by both this factor and this many bytes."""
+EXPANSION: Final = 1.25
+"""The size of a compact file per byte of its snapshot until one is measured: that of 1 KB items."""
 
 
 @dataclass(slots=True)
 class _Known:
     """What is known of one replica's store."""
 
-    expansion: float = 1.25
-    """The size of its compact file per byte of its snapshot: at first that of 1 KB items, and then as last measured."""
     snapshot_position: int = -1
     item_bytes: int = 0
     """The size of its items when that snapshot was first seen."""
@@ -60,45 +60,36 @@ class Compactor:
         for hosted in filter(_may_compact, self._replicas):
             if (known := self._known.get(hosted.partition_id)) is None:
                 known = self._known[hosted.partition_id] = _Known()
-            if not self._is_due(hosted, known):
+            if not self._can_shrink(hosted, known):
                 if known.retry_at:
                     known.retry_at, known.backoff = 0.0, _Known().backoff
-            elif known.retry_at <= self._clock.boottime():
+            elif known.retry_at <= self._clock.boottime() and (self._rests(hosted) or is_wasteful(hosted.store)):
                 await self._compact(hosted, known)
                 if until():
                     return
         self._search_at = self._clock.boottime() + COMPACT_INTERVAL_S
 
     async def _compact(self, hosted: HostedReplica, known: _Known) -> None:
-        before = self._copier.compacted
+        """Compact a store even if a write ends its rest meanwhile, or the next rest would repeat the work."""
         await self._copier.take(hosted, partial(self._is_sparse, hosted, known))
-        if not _may_compact(hosted):
-            return
-        if self._copier.compacted > before and self._rests(hosted) and (snapshot := self._newest(hosted)) is not None:
-            known.expansion = hosted.store.space().file / _content_bytes(snapshot)
-        if self._is_due(hosted, known):
+        if _may_compact(hosted) and self._can_shrink(hosted, known):
             known.retry_at = self._clock.boottime() + known.backoff.next()
 
-    def _is_due(self, hosted: HostedReplica, known: _Known) -> bool:
+    def _can_shrink(self, hosted: HostedReplica, known: _Known) -> bool:
         snapshot = self._newest(hosted)
         return (snapshot is not None and self._is_sparse(hosted, known, snapshot)) or is_wasteful(hosted.store)
 
     def _is_sparse(self, hosted: HostedReplica, known: _Known, snapshot: Snapshot) -> bool:
-        """Return whether the store rests and is sparse. Its rows are taken to shrink and grow as its items do."""
+        """Return whether the store is sparse. Its rows are taken to shrink and grow as its items do."""
         item_bytes = hosted.partition.applied.size
         if known.snapshot_position != snapshot.position:
             known.snapshot_position, known.item_bytes = snapshot.position, item_bytes
-        if not self._rests(hosted):
-            return False
-        compact = known.expansion * _content_bytes(snapshot) * (item_bytes + 1) / (known.item_bytes + 1)
+        expansion = self._copier.expansions.get(hosted.partition_id, EXPANSION)
+        compact = expansion * snapshot.manifest.content_bytes * (item_bytes + 1) / (known.item_bytes + 1)
         return hosted.store.space().file > max(SPARSE_FACTOR * compact, compact + SPARSE_BYTES)
 
     def _newest(self, hosted: HostedReplica) -> Snapshot | None:
         return self._folder.newest(hosted.partition_id, hosted.replica.replica)
-
-
-def _content_bytes(snapshot: Snapshot) -> int:
-    return snapshot.manifest.row_bytes or snapshot.manifest.size
 
 
 def _may_compact(hosted: HostedReplica) -> bool:

@@ -64,6 +64,8 @@ class SnapshotCopier:
         self.taken = 0
         self.last_taken_at: float | None = None
         self.compacted = 0
+        self.expansions: dict[int, float] = parts.replicas.notes()
+        """By partition: the size of the file that a compaction last built, per byte of its snapshot's content."""
         # By partition: the log's count of appended bytes at the last snapshot.
         self._log_bytes_at_snapshot: dict[int, int] = parts.replicas.notes()
 
@@ -258,7 +260,16 @@ class SnapshotCopier:
         """Replace the store's file by one restored from `snapshot`, if that can catch up with the replica."""
         if hosted.unverified_copies:  # a feed has read from this file, and has yet to verify it
             return
-        restoration, store = await self.restore(hosted, snapshot)
+        try:
+            restoration, store = await self.restore(hosted, snapshot)
+        except RowsDamaged as error:
+            if hosted.health.is_damaged:  # the snapshot is no worse than the store
+                raise
+            _log.error("a snapshot that was just taken of partition %d is damaged: %s", hosted.partition_id, error)
+            await self._executor.run(partial(self._folder.remove, snapshot))
+            return
+        if not hosted.dropped:
+            self.expansions[hosted.partition_id] = store.space().file / snapshot.manifest.content_bytes
         if await self._catch_up(hosted, store) and not hosted.unverified_copies:
             before = hosted.store.space().file
             try:

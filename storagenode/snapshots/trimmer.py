@@ -31,6 +31,7 @@ class LogTrimmer:
         self._log = parts.log
         self._flusher = parts.flusher
         self._space = parts.space
+        self._folder = parts.folder
         self._replicas = parts.replicas
         self._peers = parts.peers
         self._damaged_segments = parts.damaged_segments
@@ -42,7 +43,7 @@ class LogTrimmer:
         """
         self.sending: dict[int, int] = {}
         """Partition → position of its snapshot that a follower is fetching."""
-        self._adapt_bound(sys.maxsize, 0)
+        self._adapt_bound(sys.maxsize, 0, sys.maxsize)  # nothing is measured yet
 
     def pin(self, partition: int, position: int) -> None:
         """Keep the partition's entries after a snapshot that is being sent."""
@@ -56,17 +57,27 @@ class LogTrimmer:
         """Record which segments are full and what log replicas no longer need, then trim."""
         self._ages.observe(self._log.oldest_segment, self._log.current_segment, self._clock.boottime())
         if self._log.size > DEFAULT_LOG_BYTES_MAX // 4 or self._space.log_bound > DEFAULT_LOG_BYTES_MAX:
-            stored = sum(hosted.store.space().live for hosted in self._replicas if has_state(hosted))
-            self._adapt_bound(self._space.log_bound, stored)
+            stored = {hosted: hosted.store.space().live for hosted in self._replicas if has_state(hosted)}
+            self._adapt_bound(self._space.log_bound, sum(stored.values()), self._spare_bytes(stored))
         self._release_log_replica_entries()
         self.trim()
 
-    def _adapt_bound(self, before: int, stored_bytes: int) -> None:
+    def _spare_bytes(self, stored: dict[HostedReplica, int]) -> int:
+        """Return the free space that the log may take, given each store's size.
+
+        The log cannot be trimmed without room for every store's snapshot to catch up, and for a repair of the largest.
+        """
+        needed = self._settings.disk_reserve_bytes + 2 * max(stored.values(), default=0)
+        for hosted, live in stored.items():
+            snapshot = self._folder.newest(hosted.partition_id, hosted.replica.replica)
+            needed += live if snapshot is None else max(0, live - snapshot.manifest.store_bytes)
+        return self._space.free + self._space.trash_bytes - needed
+
+    def _adapt_bound(self, before: int, stored_bytes: int, free_bytes: int) -> None:
         """Let the default bound follow the data. One that the operator has chosen is fixed."""
         if (least := self._settings.log_bytes_max) == DEFAULT_LOG_BYTES_MAX:
-            free = self._space.free - self._settings.disk_reserve_bytes
             self._space.log_bound = adapted_bound(
-                least, before, log_bytes=self._log.size, stored_bytes=stored_bytes, free_bytes=free
+                least, before, log_bytes=self._log.size, stored_bytes=stored_bytes, free_bytes=free_bytes
             )
 
     def oldest_recent(self) -> int:

@@ -122,10 +122,11 @@ def worth_releasing(pins: Sequence[Pin], end: int, segment_bytes: int, min_bytes
 def adapted_bound(least: int, before: int, *, log_bytes: int, stored_bytes: int, free_bytes: int) -> int:
     """Return the log's bound for stores of this size, within the space that the log has or could get.
 
-    It falls from `before` only as the log does, so that deleting a large table does not stop writes.
+    While there is space, it falls from `before` only as the log does, so deleting a large table does not stop writes.
+    `free_bytes` is negative if the log must give space back.
     """
-    wanted = min(BOUND_PER_STORED_BYTE * stored_bytes, log_bytes + free_bytes)
-    return max(least, wanted, min(before, log_bytes * 3 // 2))
+    wanted = max(BOUND_PER_STORED_BYTE * stored_bytes, min(before, log_bytes * 3 // 2))
+    return max(least, min(wanted, log_bytes + free_bytes))
 
 
 def pinning(replicas: list[HostedReplica], log: NodeLog) -> list[HostedReplica]:

@@ -13,7 +13,7 @@ from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S, RETRY_INTERVAL_S
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
-from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
+from trizone.storagenode.storage.snapshot_folder import SnapshotFolder, SnapshotWriter
 
 
 def test_a_store_that_deletes_emptied_shrinks_although_its_log_hardly_grew(monkeypatch):
@@ -106,3 +106,49 @@ def test_a_failed_compaction_leaves_no_file_behind(step):
         await world.check_items()
 
     run(1, story, snapshot_log_bytes=64 << 20, expected_errors=("could be taken",))
+
+
+@pytest.mark.parametrize("step", ["_write_snapshot", "restore"])
+def test_a_write_during_each_compaction_at_rest_does_not_repeat_it_without_end(monkeypatch, step):
+    monkeypatch.setattr("trizone.storagenode.snapshots.compactor.SPARSE_BYTES", 0)
+    monkeypatch.setattr("tests.simulation.harness.snapshot_cluster.PADDING", 2100)  # each item fills half a page
+
+    async def story(world):
+        await world.start()
+        await world.write(100, keys=100)
+        node, (hosted,) = world.node("node-a"), world.hosted("node-a")
+        copier = node.node.snapshots.copier
+        await world.settle()
+        await node.process.start(copier.take(hosted))
+        await world.write(1, keys=100)
+        work = getattr(copier, step)
+
+        async def beside_a_write(*arguments):
+            await world.put(100)
+            await asyncio.sleep(0.5)
+            return await work(*arguments)
+
+        monkeypatch.setattr(copier, step, beside_a_write)
+        await asyncio.sleep(8 * COMPACT_INTERVAL_S)
+        assert (copier.taken, copier.compacted) == (2, 1)
+        await world.check_items()
+
+    run(1, story, snapshot_log_bytes=64 << 20, log_bytes_max=64 << 20)
+
+
+def test_a_snapshot_whose_rows_a_compaction_finds_damaged_is_replaced():
+    def flipped(writer, data, write=SnapshotWriter.write):
+        write(writer, data.replace(b"xxxx", b"xxxy", 1))
+
+    async def story(world):
+        await world.start()
+        await world.write(60, keys=60)
+        await world.rest()
+        node, (hosted,) = world.node("node-a"), world.hosted("node-a")
+        with mock.patch.object(SnapshotWriter, "write", flipped):
+            await node.process.start(node.node.snapshots.copier.take(hosted, lambda _: True))
+        await node.process.start(node.node.snapshots.copier.take(hosted, lambda _: True))
+        assert node.node.snapshots.copier.compacted == 1
+        await world.check_items()
+
+    run(1, story, snapshot_log_bytes=64 << 20, expected_errors=("just taken",))

@@ -15,7 +15,9 @@ from trizone.storagenode.storage import lmdb_environment
 from trizone.storagenode.upkeep.scrub import Scrub
 
 
-@pytest.mark.parametrize("seed", tiered((0, 1, DAMAGES.index("file: missing")), slow=range(3 * len(DAMAGES)), soak=range(500)))
+@pytest.mark.parametrize(
+    "seed", tiered((0, 1, DAMAGES.index("file: missing")), slow=range(3 * len(DAMAGES)), soak=range(500))
+)
 def test_no_counter_is_wrong(seed):
     run_case(seed)
 

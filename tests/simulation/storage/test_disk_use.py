@@ -168,3 +168,21 @@ def test_the_default_bound_of_the_log_grows_with_the_data(monkeypatch):
         assert all(bound < node.log.size < node.space.log_bound / 2 for node in nodes(made))
 
     run(1, story, log_bytes_max=bound, snapshot_log_bytes=64 << 20)
+
+
+def test_the_bound_of_the_log_leaves_room_for_the_snapshots_that_trim_it(monkeypatch):
+    bound = 512 << 10
+    monkeypatch.setattr(f"{SNAPSHOTS}.trimmer.DEFAULT_LOG_BYTES_MAX", bound)
+
+    async def story(made):
+        await made.start()
+        for _ in range(4):
+            await made.write(40, keys=1000)
+            await asyncio.sleep(1)
+        node, live = made.node("node-a").node, replica(made, "node-a").store.space().live
+        assert node.space.log_bound > 2 * node.log.size
+        node.space.free = node.settings.disk_reserve_bytes + 3 * live
+        node.snapshots.trimmer.refresh()
+        assert node.space.log_bound <= max(bound, node.log.size + live)
+
+    run(1, story, log_bytes_max=bound, snapshot_log_bytes=64 << 20)
