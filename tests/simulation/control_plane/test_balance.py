@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from tests.simulation.checkers.replicas import converged, topology_of
-from tests.simulation.control_plane.test_membership import MOVE_SECONDS, run
+from tests.simulation.control_plane.moving import MOVE_SECONDS, run
 from tests.simulation.harness.snapshot_cluster import TABLE
 
 ZONE = ("node-b", "node-b2")

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.simulation.control_plane import test_membership
-from tests.simulation.control_plane.test_membership import log_replicas, run
+from tests.simulation.control_plane import moving
+from tests.simulation.control_plane.moving import log_replicas, run
 from tests.simulation.faults.storm import Storm
 from tests.simulation.harness.shape import TRIMMING, Shape
 from tests.simulation.scenarios.storm import Features, Plan, run_storm
@@ -21,7 +21,7 @@ WITHIN_S = 15.0
 
 @pytest.fixture(autouse=True)
 def default_replace_after(monkeypatch):
-    monkeypatch.setattr(test_membership, "REPLACE_SECONDS", 300.0)
+    monkeypatch.setattr(moving, "REPLACE_SECONDS", 300.0)
 
 
 def places(made):
@@ -104,7 +104,7 @@ def test_writes_on_one_full_replica_and_a_log_replica_survive_the_loss_of_the_fu
         await made.node("node-a").crash()
         made.node("node-a").lose_disk()
         made.node("node-c").start()
-        serves = test_membership.serves(partition)
+        serves = moving.serves(partition)
         assert await made.cluster.until(lambda: any(map(serves, made.hosted("node-c"))), 30.0), made.told()
         made.node("node-b").start()
         await asyncio.sleep(10)
