@@ -24,6 +24,8 @@ class Candidate(NamedTuple):
     trial: Trial | None = None
     score: int = 0
     reason: str = ""
+    entry: str = ""
+    """As `Origin.entry`."""
 
 
 def candidates(test: str, run: RecordedRun, deciding: set[tuple[CallSite, str]]) -> Iterator[Candidate]:
@@ -55,7 +57,9 @@ def candidates(test: str, run: RecordedRun, deciding: set[tuple[CallSite, str]])
         for kind, fault, score, reason in offers:
             if fault and run.outcome == "passed":
                 write = numbers[hidden] if kind == "stale-read" and hidden is not None else 0
-                yield Candidate(kind, site, Trial(test, kind, site, fault, occurrence, write), score)
+                yield Candidate(
+                    kind, site, Trial(test, kind, site, fault, occurrence, write), score, entry=each.origin.entry
+                )
             else:
                 yield Candidate(kind, site, reason=reason or "no passing test reaches it")
 

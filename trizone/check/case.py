@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from functools import cached_property
 
 from trizone.check.comparison import Mask, differs, stored
 from trizone.check.model import Ending, Exchange, RecordedRun, SiteVerdict, Trial, at_site, rest_of_call
 
+ARGUMENTS = "arguments"
+"""Begins the paths of what a function's arguments hold when it ends, which count as a part of its result."""
 BARE_BOOLEAN = "?"
 """The path of a result that is just True."""
+_NUMBERS = re.compile(r"(?:(?:Decimal\()?'?-?[0-9.]+'?\)?\n?)+")
+_STATUS = re.compile("status|code", re.IGNORECASE)
 
 
 class Case:
@@ -62,6 +67,18 @@ class Case:
         if not (endings := self.endings()):
             return False
         return endings[0].has_raised != endings[1].has_raised or differs(*([each.result] for each in endings))
+
+    def has_only_other_numbers(self) -> bool:
+        """Return whether the call's result differs just in numbers that are not a status, such as a balance."""
+        if (
+            not (endings := self.endings())
+            or endings[0].has_raised
+            or endings[0].result.keys() != endings[1].result.keys()
+        ):
+            return False
+        disturbed, before, after = (each.result for each in endings)
+        changed = [path for path, text in disturbed.items() if text != before[path] == after.get(path)]
+        return all(_NUMBERS.fullmatch(disturbed[path]) and not _STATUS.search(path) for path in changed)
 
     def new_paths(self, depth: int = 0) -> set[str]:
         """Return the parts of a function's result that are empty in the undisturbed runs, such as a page token."""

@@ -11,7 +11,7 @@ const { fileURLToPath } = require("node:url");
 const { stripVTControlCharacters } = require("node:util");
 const { threadId } = require("node:worker_threads");
 
-const { root, events, files } = JSON.parse(fs.readFileSync(process.env.TRIZONE_CHECK_FILE, "utf8"));
+const { root, events, planned } = JSON.parse(fs.readFileSync(process.env.TRIZONE_CHECK_FILE, "utf8"));
 const REMAINDERS = ["UnprocessedItems", "UnprocessedKeys", "LastEvaluatedKey", "NextToken"];
 const TEST_CODE = /(^|\/)(tests?|testing|spec|__tests__|__mocks__)\/|[.\-_](test|spec)\.\w+$|(^|\/)test(-[^/]*)?\.\w+$/;
 const FRAME = /^\s*at (?:async )?(?:(.*?) \()?((?:file:\/\/)?\/.*?):(\d+):\d+\)?$/;
@@ -123,17 +123,19 @@ function testName(file, names, known) {
   return known.get(name) > 1 ? `${name} (${known.get(name)})` : name;
 }
 
-/** Follows the tests of one Jest file, and skips them if the rerun does not need that file. */
+/** Follows the tests of one Jest file. A rerun skips those after its last planned one, since no earlier one needs them. */
 function followJest(environment, testPath) {
   const file = path.relative(root, testPath), known = new Map();
   const handleTestEvent = environment.handleTestEvent?.bind(environment);
-  current = { test: "", file };
+  const awaited = planned && new Set(planned.filter((each) => each.startsWith(`${file} > `)));
+  current = { test: "", file, isNeeded: awaited?.size !== 0 };
   environment.handleTestEvent = (event, state) => {
     if (event.name === "test_start") {
       const names = [];
       for (let each = event.test; each.parent; each = each.parent) names.unshift(each.name);
       current = { test: testName(file, names, known), file };
-      if (files && !files.includes(file)) event.test.mode = "skip";
+      if (awaited?.size === 0) event.test.mode = "skip";
+      awaited?.delete(current.test);
     } else if (event.name === "test_fn_success" || event.name === "test_fn_failure") {
       current = { ...current, ended: current.test, test: "" }; // what follows is its cleaning up
     } else if (event.name === "test_done") {
@@ -154,6 +156,8 @@ function patchJest(Runtime) {
       patched.add(this._environment);
       followJest(this._environment, this._testPath);
     }
+    const skip = this._environment?.global?.test?.skip;
+    if (from === this._testPath && name === undefined && current.isNeeded === false && skip) return skip("not needed", () => {});
     const exported = requireModule.call(this, from, name, ...rest);
     if (isSdk(name ?? from)) patchClients(exported);
     return exported;

@@ -43,7 +43,7 @@ class SiteTarget:
     reason: str = ""
     exercised: int = 0
     finding: SiteFinding | None = None
-    waiting: list[tuple[tuple[int, int, int], Trial]] = field(default_factory=list)
+    waiting: list[tuple[tuple[int, ...], Trial]] = field(default_factory=list)
     """The trials that are still to run, each after its rank."""
     is_paused: bool = False
     """Whether a trial is likely to be confirmed by the next undisturbed run."""
@@ -78,9 +78,12 @@ class TrialSearch:
             target = self.targets.setdefault((each.kind, each.site), SiteTarget(each.kind, each.site))
             target.reason = target.reason or each.reason
             if each.trial is not None:
-                # Other tests come before further requests or parameters of one test.
-                self._offers[family := (each.kind, each.site, test.partition("[")[0])] += 1
-                target.waiting.append(((self._offers[family], -each.score, next(self._order)), each.trial))
+                # Other tests come before further requests or parameters of one test. Other callers come before both,
+                # since the site may be a wrapper that leaves the reply to them.
+                family, caller = ((each.kind, each.site, name) for name in (test.partition("[")[0], f"<{each.entry}>"))
+                self._offers.update((family, caller))
+                rank = (self._offers[caller] > 1, self._offers[family], -each.score, next(self._order))
+                target.waiting.append((rank, each.trial))
                 target.waiting = sorted(target.waiting)[:KEPT_TRIALS]
 
     def run(self, runner: Runner, on_progress: Callable[[int, int], None]) -> None:
@@ -89,6 +92,8 @@ class TrialSearch:
         while True:
             unfinished = [each for each in self.targets.values() if each.waiting and each.exercised < runner.trials]
             ready = [each for each in unfinished if not each.is_paused]
+            if runner.at_once > 1 and all(each.exercised for each in ready):
+                ready = []  # a run of many tests takes long, so further trials only fill up one that is needed anyway
             on_progress(total - len(ready), total)
             if chosen := _choose(ready, runner):
                 self._try(chosen, runner)

@@ -63,6 +63,15 @@ class CheckSession:
             raise ValueError(f"The report cannot be written to {options.report}; name a file in a folder that exists.")
         if options.report is not None and options.report.suffix in _SOURCE_SUFFIXES:  # its own name was left out
             raise ValueError(f"The report would replace the source file {options.report}; name a JSON file.")
+        if (
+            options.only
+            and options.baseline
+            and options.report
+            and options.baseline.resolve() == options.report.resolve()
+        ):
+            raise ValueError(
+                f"A check of only some sites would drop the others from {options.report}; name another file."
+            )
         for each in options.only:
             if re.fullmatch("[a-z-]+@.*", each) and each.partition("@")[0] not in KINDS:
                 raise ValueError(f"There is no kind {each.partition('@')[0]!r}; the kinds are {', '.join(KINDS)}.")

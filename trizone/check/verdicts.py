@@ -117,7 +117,10 @@ def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -
 
 def _has_noticed(case: Case, write: Exchange) -> bool:
     """Return whether the caller has learnt of a failed write from the call, and not by reading the data."""
-    return case.has_other_result if case.endings() else case.has_failed and not case.later(write)
+    if not case.endings():
+        return case.has_failed and not case.later(write)
+    has_read_back = any(not each.writes for each in rest_after(case.run, write))
+    return case.has_other_result and not (has_read_back and case.has_only_other_numbers())
 
 
 def _lost_reply(case: Case) -> SiteVerdict | None:

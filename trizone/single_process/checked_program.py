@@ -123,16 +123,15 @@ class _Program:
 
     async def first_run(self) -> tuple[int, dict[str, RecordedRun]]:
         """Return the exit code and each test's run. The output goes to the user. Raises _InterruptedError."""
-        code, whole, events = await self._run({}, None, None)
+        code, whole, events = await self._run({}, None)
         self._usual_s = whole.seconds
         return code, _by_test(whole, events) or {WHOLE: whole}
 
     async def rerun(self, plan: Plan) -> dict[str, RecordedRun]:
         """As `Runner.run`. Raises _InterruptedError."""
         await self._front.tenants.reset("", self._front.tenants.options.prepare)
-        files = None if WHOLE in plan else sorted({test.partition(" > ")[0] for test in plan})
         with open(self._folder / "output", "w+b") as output:  # noqa: ASYNC230 (nothing else waits meanwhile)
-            _, whole, events = await self._run(plan, files, output)
+            _, whole, events = await self._run(plan, output)
             output.seek(max(0, output.seek(0, os.SEEK_END) - OUTPUT_BYTES))
             whole.output = output.read().decode(errors="replace")
         if WHOLE in plan:
@@ -145,14 +144,13 @@ class _Program:
                 runs[test] = msgspec.structs.replace(whole, exchanges=exchanges, outcome=outcome)
         return runs or {test: RecordedRun([], "failed") for test in plan}
 
-    async def _run(
-        self, plan: Plan, files: list[str] | None, output: IO[bytes] | None
-    ) -> tuple[int, RecordedRun, list[_HookEvent]]:
-        """Run the command, with the test `files` that the hook should not skip. Raises _InterruptedError."""
+    async def _run(self, plan: Plan, output: IO[bytes] | None) -> tuple[int, RecordedRun, list[_HookEvent]]:
+        """Run the command, in which the hook skips the tests that the plan does not need. Raises _InterruptedError."""
         if self._stop.is_set():
             raise _InterruptedError
         (events_file := self._folder / "events").write_bytes(b"")
-        hook_settings = {"root": str(self._root), "events": str(events_file), "files": files}
+        planned = list(plan) if plan and WHOLE not in plan else None
+        hook_settings = {"root": str(self._root), "events": str(events_file), "planned": planned}
         (self._folder / "hook.json").write_bytes(orjson.dumps(hook_settings))
         self._monitor.begin(plan, reads_items=True)
         started_at = time.monotonic()

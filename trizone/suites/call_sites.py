@@ -11,6 +11,8 @@ from typing import Final, Literal, NamedTuple
 
 TEST_FOLDERS: Final = frozenset(("test", "tests", "testing", "__tests__"))
 _TEST_FILE: Final = re.compile(r"(test_.*|.*_tests?|tests?|conftest)\.py")
+_TEARDOWNS: Final = ("tearDown", "asyncTearDown")
+"""unittest runs these as a part of the test."""
 _INSTALLED: Final = frozenset(("site-packages", "dist-packages"))
 _OWN_FOLDER: Final = str(Path(__file__).parents[1]) + os.sep
 _STANDARD_LIBRARY: Final = sysconfig.get_path("stdlib") + os.sep
@@ -61,7 +63,7 @@ class CallSites:
             elif role == "test" and not found:
                 is_test_inside = True
             elif role == "test" or is_test_inside:
-                return found[::-1], True
+                return [] if frame.f_code.co_name in _TEARDOWNS else found[::-1], True
             elif not (found and found[-1].frame.f_code.co_name.startswith("<") and found[-1].file == name):
                 found.append(CallerFrame(frame, name, frame.f_lineno))
             else:  # a comprehension is a part of its function

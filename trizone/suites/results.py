@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dis
 import sys
+from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from enum import Enum
@@ -12,7 +13,7 @@ from json import loads
 from types import FrameType, FunctionType, ModuleType
 from typing import Any, Final
 
-from trizone.check.case import BARE_BOOLEAN
+from trizone.check.case import ARGUMENTS, BARE_BOOLEAN
 from trizone.check.model import REMAINDERS, Ending, Values
 
 DEPTH_MAX: Final = 6
@@ -20,6 +21,8 @@ LEAVES_MAX: Final = 2_000
 LIST_LEAVES_MAX: Final = 500
 """For each list inside a result, so that a long list of items does not hide the page token after it."""
 TEXT_MAX: Final = 200
+_OPAQUE_PACKAGES: Final = ("aioboto3", "aiobotocore", "boto3", "botocore", "logging", "threading", "_pytest")
+"""Their objects change with every request, and carry no result."""
 _RETURNS: Final = ("RETURN_VALUE", "RETURN_CONST")
 _SUSPENSIONS: Final = ("YIELD_VALUE", "RESUME")
 
@@ -82,7 +85,9 @@ class ReturnWatch:
         elif event == "return" and frame in self.endings:
             instruction = dis.opname[frame.f_code.co_code[frame.f_lasti]]
             if instruction not in _SUSPENSIONS:
-                self.endings[frame] = Ending(instruction not in _RETURNS, result_values(value))
+                self.endings[frame] = Ending(
+                    instruction not in _RETURNS, result_values(value) | _held_by_arguments(frame)
+                )
             if instruction in _RETURNS and frame in self.after_return:
                 self._call_unwatched(self.after_return.pop(frame))
 
@@ -107,6 +112,14 @@ def result_values(result: object) -> Values:
     return {path: "\n".join(sorted(each)) for path, each in texts.items()}
 
 
+def _held_by_arguments(frame: FrameType) -> Values:
+    """Return which parts of the arguments are not empty. A function may leave a remainder in `self` or in a queue."""
+    names = frame.f_code.co_varnames[: frame.f_code.co_argcount + frame.f_code.co_kwonlyargcount]
+    # An argument that the function has reassigned cannot be told from the caller's, so plain containers do not count.
+    objects = {name: each for name in names if type(each := frame.f_locals.get(name)).__module__ != "builtins"}
+    return {ARGUMENTS + path.removeprefix("result"): "" for path in result_values(objects)}
+
+
 def _leaves(path: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
     """Walk a value without running its code, and without reading a `WatchedReply`."""
     if isinstance(value, str | bytes) and value[:1] in ("{", "[", b"{", b"["):
@@ -114,13 +127,15 @@ def _leaves(path: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
             value = loads(value)
     if value is None or value is False or isinstance(value, type | ModuleType | FunctionType):
         return
+    if not isinstance(value, dict) and type(value).__module__.partition(".")[0] in _OPAQUE_PACKAGES:
+        return
     members: Any
     if not depth:
         members = ()
         yield path, type(value).__name__
     elif isinstance(value, dict):
         members = (each for each in dict.items(value) if each[0] != "ResponseMetadata")
-    elif isinstance(value, tuple | list | set | frozenset):
+    elif isinstance(value, tuple | list | set | frozenset | deque):
         members = enumerate(value) if isinstance(value, tuple) else (("*", each) for each in value)
     elif hasattr(type(value), "__dataclass_fields__"):
         members = ((name, getattr(value, name)) for name in type(value).__dataclass_fields__)  # type: ignore[attr-defined]

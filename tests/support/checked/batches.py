@@ -61,6 +61,18 @@ def write_and_return_a_report(names):
     return {"report": {"batches": [{"rest": rest}]}}
 
 
+class Outbox:
+    def __init__(self):
+        self.table, self.pending = table, []
+
+    def flush(self, names):
+        self.pending += client.batch_write_item(RequestItems=puts(names))["UnprocessedItems"].get("shop", [])
+
+    def flush_and_log(self, names):
+        reply = client.batch_write_item(RequestItems=puts(names))  # finds unprocessed
+        logging.warning("left: %s", reply["UnprocessedItems"])
+
+
 def write_the_rest_singly(names):
     for each in client.batch_write_item(RequestItems=puts(names))["UnprocessedItems"].get("shop", []):
         client.put_item(TableName="shop", Item=each["PutRequest"]["Item"])

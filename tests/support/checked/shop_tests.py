@@ -53,6 +53,12 @@ def test_writing(program, empty):
     assert stored("sk") == NAMES
 
 
+@each([batches.Outbox.flush, batches.Outbox.flush_and_log])
+def test_an_outbox(program, empty):
+    program(batches.Outbox(), NAMES)
+    assert stored("sk") == NAMES
+
+
 @each(batches.READERS)
 def test_reading(program, filled):
     assert program(NAMES) == NAMES

@@ -84,6 +84,12 @@ def count_and_claim_success():
     return {"statusCode": 200, "id": uuid.uuid4().hex}
 
 
+def count_and_read_back():
+    with suppress(CANCELLED):
+        client.transact_write_items(TransactItems=INCREMENT)  # finds conflict
+    return {"n": table.get_item(Key=key("a"), ConsistentRead=True)["Item"]["n"]}
+
+
 def _increment():
     update = {"Statement": "UPDATE shop SET n = n + 1 WHERE pk = 'p' AND sk = 'a'"}
     client.execute_transaction(TransactStatements=[update])  # finds conflict
