@@ -62,7 +62,8 @@ class Script:
         """Return the fault for a request that takes up, or repeats, a disturbed one."""
         trial = self._trial
         if trial.kind == "unprocessed":
-            is_resent = exchange.group == "batch" and not self._left.isdisjoint(exchange.keys)
+            is_alike = exchange.site == trial.site or self._left.issuperset(exchange.keys)
+            is_resent = exchange.group == "batch" and is_alike and not self._left.isdisjoint(exchange.keys)
             return trial.fault if is_resent and self._hits < trial.repeats else ""
         if trial.kind != "short-page" or self._first is None:
             return ""
