@@ -46,6 +46,8 @@ FIRST_VERSION = 1
 
 OPENS_PER_TURN = 32
 """A node that returns may open thousands of replicas. Heartbeats must pass between them."""
+STOP_CHECKPOINTS_S = 2.0
+"""How long a clean stop takes checkpoints. Each costs more than the store's sync, which is all that the stop needs."""
 
 _log = logging.getLogger(__name__)
 
@@ -406,13 +408,16 @@ class Replicas:
         return hosted
 
     def sync(self) -> None:
-        """Make every store durable. Blocks. Raises StoreBroken."""
-        for hosted in self._hosted.values():
+        """Make every store durable, the largest first. Blocks. Raises StoreBroken."""
+        clock = self._context.clock
+        until = clock.boottime() + STOP_CHECKPOINTS_S
+        for hosted in sorted(self._hosted.values(), key=lambda each: -each.store.applied().size):
             try:
                 with suppress(StoreFull):  # the next start applies the log again
                     hosted.store.persist()
                 hosted.store.sync()
-                if (checkpoints := hosted.store.checkpoints) is not None and not checkpoints.is_current:
+                checkpoints = hosted.store.checkpoints
+                if checkpoints is not None and not checkpoints.is_current and clock.boottime() < until:
                     with suppress(StoreFull):
                         checkpoints.begin()()
             except StoreError as error:

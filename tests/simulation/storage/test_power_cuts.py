@@ -125,3 +125,27 @@ def test_snapshots_are_restored_while_the_node_serves(monkeypatch, flipped):
         assert [member.node.snapshots.installer.installed for member in world.cluster.nodes] == [0, flipped, 0]
 
     run(1, story, expected_errors=("is of no use",))
+
+
+@pytest.mark.parametrize("seconds", [0.0, 2.0])
+def test_a_clean_stop_loses_nothing_if_it_has_no_time_for_checkpoints(monkeypatch, seconds):
+    monkeypatch.setattr("trizone.storagenode.replicas.registry.STOP_CHECKPOINTS_S", seconds)
+
+    async def story(world):
+        await world.start()
+        await world.write(10)
+        await asyncio.sleep(4)
+        monkeypatch.setattr("trizone.storagenode.storage.checkpoints.schedule.Schedule.decide", lambda *_, **__: None)
+        await world.write(10)
+        await world.settle()
+        member, (hosted,) = world.node("node-a"), world.hosted("node-a")
+        position, checkpoints = hosted.store.applied().position, hosted.store.checkpoints
+        member.stop_cleanly()
+        assert await world.cluster.until(lambda: member.down, 5.0)
+        assert checkpoints.is_current == bool(seconds)
+        member.lose_power()
+        assert (await start_alone(world)).store.applied().position >= position
+        await cut_all(world)
+        await recover(world)
+
+    run(1, story, snapshot_log_bytes=64 << 20)
