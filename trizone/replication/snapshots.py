@@ -95,4 +95,6 @@ class SnapshotRules:
         assert state.log.first_position - 1 <= position <= state.durable, "the log does not go on from there"
         state.snapshot_need = SnapshotNeed(lacks_state=False, wanted=None)
         state.applied = state.applying = position
+        state.matched = max(state.matched, position)
+        transitions.commit_to(state, position)  # after a start, only the snapshot shows that this much is committed
         return transitions.finish(state, EffectsBuilder())

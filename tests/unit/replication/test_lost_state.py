@@ -45,6 +45,19 @@ def test_a_leader_steps_down_and_neither_stands_nor_applies_until_it_is_restored
     assert list(it.sent()), "now it stands again"
 
 
+def test_a_state_that_is_restored_after_a_start_counts_as_committed() -> None:
+    it = Member(1, Membership((1, 2, 3)), Timing())
+    it.perform(it.replica.step(Append(2, 1, 1, 0, 0, entries(1, 10), 0), 0.0))
+    it.settle()
+    it.perform(it.replica.snapshots.lose_state(1.0))
+    it.disk.applied = 4
+    it.perform(it.replica.snapshots.restored(4))
+    assert it.replica.commit == 4
+    it.replica.step(Append(3, 1, 2, 2, 1, entries(3, 3, epoch=2), 0), 2.0)
+    assert it.replica.is_contradicted
+    assert it.replica.last_position == 10
+
+
 def test_a_candidate_that_loses_its_state_does_not_win() -> None:
     it = following()
     it.perform(it.replica.elections.leader_gone(1, 5.0))
