@@ -72,6 +72,9 @@ class Checkpoints:
             if (found := read_record(self._disk, self._folder)) is None:
                 return
         self._pin = self._begin_pin()
+        if not self.newest:  # the record's file was deleted, and this one is new
+            self.revoke()
+            return
         if found != self._describe(self._pin):
             self._take_now()
             return

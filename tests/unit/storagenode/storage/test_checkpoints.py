@@ -169,3 +169,12 @@ def test_checkpoints_are_forgotten_once_an_older_release_has_run(stores, store):
 )
 def test_what_is_due(store, short, action):
     assert Schedule().decide(store, short_of_space=short) is action
+
+
+def test_a_record_whose_file_is_gone_is_removed(stores, store):
+    store.close()
+    (Path(store._environment.path) / "data.mdb").unlink()
+    with closing(stores.open(1, 1)) as again:
+        put(again, new=bytes(40))
+        assert again.checkpoints.pinned_bytes() == 0
+    assert not stores.roll_back(1, 1)
