@@ -113,7 +113,7 @@ class Seams:
     """Syncs the counts of flushes beside the log. Votes wait for it, so it must not share a thread with long work."""
     checkpoints: Schedule = field(default_factory=Schedule)
     restored_at_start_bytes: int = 32 << 20
-    """Snapshots beyond this sum are restored while the node serves."""
+    """Stores beyond this sum are restored while the node serves."""
 
 
 class StorageNode:

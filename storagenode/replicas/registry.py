@@ -89,7 +89,7 @@ class Replicas:
         before_drop: Callable[[], Awaitable[object]],
         restorable_bytes: int,
     ) -> None:
-        """`before_drop` is awaited before a replica is dropped. `recover` restores snapshots of
+        """`before_drop` is awaited before a replica is dropped. `recover` restores stores of
         `restorable_bytes` in all, and leaves the others to `upkeep.restoring`."""
         self._directory = parts.replicas
         self._context = context
@@ -125,6 +125,11 @@ class Replicas:
             return
         young = place is None or topology.partition(place.parent) is not None  # not listed yet, or its parent still is
         store = self._open_store(found.partition, found.replica)
+        newest = self._snapshots.newest(found.partition, found.replica)
+        if newest is not None and 0 < store.applied().position < summary.first_position - 1 <= newest.position:
+            store.close()  # the log cannot continue it, and the disk may have no room for it beside its replacement
+            self._stores.discard(found.partition, found.replica)
+            store = self._open_store(found.partition, found.replica)
         is_lost, saved = not store.applied().position, self._context.health_file.saved.get(found.replica, WHOLE)
         postponed: list[Snapshot] = []
 
@@ -132,8 +137,8 @@ class Replicas:
             """Splits and repairs need the state, or the knowledge that there is none, from the start."""
             is_needed = young or saved.is_damaged or place is None or place.split is not None or bool(place.children)
             is_too_old = snapshot.position < summary.first_position - 1
-            if is_needed or is_too_old or snapshot.manifest.size <= self._restorable_bytes:
-                self._restorable_bytes -= snapshot.manifest.size
+            if is_needed or is_too_old or snapshot.manifest.store_bytes <= self._restorable_bytes:
+                self._restorable_bytes -= snapshot.manifest.store_bytes
             else:
                 postponed.append(snapshot)
             return bool(postponed)

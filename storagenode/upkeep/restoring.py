@@ -12,10 +12,11 @@ from functools import partial
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.space.disk_space import RETRY_SECONDS
+from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 from trizone.storagenode.storage.errors import StoreError, is_of_system, is_out_of_space
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
+from trizone.storagenode.storage.snapshot_manifest import Manifest
 
 _log = logging.getLogger(__name__)
 
@@ -23,7 +24,7 @@ _log = logging.getLogger(__name__)
 async def restore_postponed(parts: NodeParts, copier: SnapshotCopier) -> None:
     """Restore the snapshots that the start has left, smallest first. Raises OSError and StoreError as a start would."""
     waiting = [(hosted, hosted.restoring) for hosted in parts.replicas if hosted.restoring is not None]
-    for hosted, snapshot in sorted(waiting, key=lambda each: each[1].manifest.size):
+    for hosted, snapshot in sorted(waiting, key=lambda each: each[1].manifest.store_bytes):
         while not await _attempt(parts, copier, hosted, snapshot):  # noqa: ASYNC110  no event tells of free space
             await asyncio.sleep(RETRY_SECONDS)
 
@@ -33,7 +34,7 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
     async with copier.bulk:
         if not _awaits(hosted):
             return True
-        if not parts.space.request(snapshot.manifest.size):
+        if not _may_fit(parts.space, snapshot.manifest):
             return False
         try:
             restoration, _ = await copier.restore(hosted, snapshot, verifies=False)  # the scrub does, as after a start
@@ -45,6 +46,11 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
         else:
             await parts.executor.run(restoration.discard)
     return True
+
+
+def _may_fit(space: DiskSpace, manifest: Manifest) -> bool:
+    """Return whether a restore is worth trying. It may use the reserve, as the lost store may have done."""
+    return space.request(manifest.store_bytes) or (manifest.row_bytes or manifest.size) <= space.free
 
 
 async def _handle(parts: NodeParts, hosted: HostedReplica, snapshot: Snapshot, error: Exception) -> bool:

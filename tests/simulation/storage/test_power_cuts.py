@@ -6,9 +6,11 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness.snapshot_cluster import run
+from trizone.storagenode.node import Seams
 from trizone.storagenode.replica_reports import replica_report
 from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 
 
@@ -102,9 +104,7 @@ def test_snapshots_are_restored_while_the_node_serves(monkeypatch, flipped):
 
     async def story(world):
         await world.start()
-        while not all(hosted.replica.first_position > 1 for hosted in replicas(world)):
-            await world.write(60)
-            await world.rest()
+        await write_until_trimmed(world)
         await cut_all(world)
         if flipped:
             disk = world.node("node-b").disk
@@ -125,6 +125,62 @@ def test_snapshots_are_restored_while_the_node_serves(monkeypatch, flipped):
         assert [member.node.snapshots.installer.installed for member in world.cluster.nodes] == [0, flipped, 0]
 
     run(1, story, expected_errors=("is of no use",))
+
+
+async def write_until_trimmed(world):
+    """Return the newest snapshot of node-a."""
+    while not all(hosted.replica.first_position > 1 for hosted in replicas(world)):
+        await world.write(60)
+        await world.rest()
+    hosted = world.hosted("node-a")[0]
+    return world.node("node-a").node.snapshots.copier._folder.newest(hosted.partition_id, hosted.replica.replica)
+
+
+def test_a_postponed_restore_needs_room_for_its_rows_but_no_reserve(monkeypatch):
+    monkeypatch.setattr(LmdbStores, "roll_back", lambda *_: False)
+
+    async def story(world):
+        await world.start()
+        snapshot = await write_until_trimmed(world)
+        rows = snapshot.manifest.row_bytes
+        await cut_all(world)
+        with patch("tests.simulation.harness.cluster.Seams", restoring_at_start(snapshot.manifest.size)):
+            with free_space(rows - 1):
+                hosted = await start_alone(world)
+                await asyncio.sleep(2)
+                assert hosted.restoring == snapshot
+                with free_space(rows):
+                    assert await world.cluster.until(lambda: hosted.restoring is None, 5.0)
+            await recover(world)
+
+    run(1, story, expected_errors=("short of space",))
+
+
+def test_a_store_from_before_the_start_of_the_log_makes_room_for_its_replacement():
+    async def story(world):
+        await world.start()
+        await world.write(10)
+        await asyncio.sleep(4)
+        with patch("trizone.storagenode.storage.checkpoints.schedule.Schedule.decide", return_value=None):
+            await write_until_trimmed(world)
+            await cut_all(world)
+        with free_space(0):
+            hosted = await start_alone(world, "node-b")
+            assert hosted.restoring is not None
+            assert not hosted.store.applied().position
+        await recover(world)
+
+    run(1, story, expected_errors=("short of space",))
+
+
+def free_space(size):
+    """Let every node measure this much free space, whatever its disk has."""
+    free = property(lambda _: size, lambda self, value: vars(self).update(free=value))
+    return patch.object(DiskSpace, "free", free, create=True)
+
+
+def restoring_at_start(limit):
+    return lambda **parts: Seams(**parts | {"restored_at_start_bytes": limit})
 
 
 @pytest.mark.parametrize("seconds", [0.0, 2.0])
