@@ -200,10 +200,13 @@ async def test_the_first_transaction_succeeds_with_one_disk_short_and_a_zone_dow
 @simulated(zones=(2, 1, 1), partitions=2)
 async def test_new_tables_avoid_a_full_node(made):
     victim = made.node("node-a2")
+    older = {each.partition_id for each in victim.hosted_all()}
     await fill([victim])
     await create(made, "new")
     assert await put(made, table="new") == {}
-    assert (len(made.hosted("node-a")), len(victim.hosted_all())) == (3, 1)
+    assert {each.partition_id for each in victim.hosted_all()} <= older
+    # Its one older replica leaves the full disk too.
+    assert await made.cluster.until(lambda: (len(made.hosted("node-a")), len(victim.hosted_all())) == (4, 0), 120)
 
 
 @simulated()
