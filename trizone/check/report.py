@@ -16,7 +16,7 @@ SOURCE_MAX: Final = 160
 NOT_EXERCISED_MAX: Final = 20
 """How many sites the text lists for each reason. The JSON has all."""
 
-NOTHING_APPLIES: Final = "no behaviour can change what these requests do in the tests"
+NOTHING_APPLIES: Final = "none of the behaviours applies to these calls as the tests make them"
 ADVICE: Final[Mapping[Kind, tuple[str, str]]] = {
     "unprocessed": (
         "A batch is cut short when a partition or table is throttled, or when a read exceeds 16 MB. SDKs do not retry "
@@ -25,7 +25,8 @@ ADVICE: Final[Mapping[Kind, tuple[str, str]]] = {
     ),
     "short-page": (
         "A page ends after 1 MB or at its Limit, both counted before the filter, so it can even be empty.",
-        "Pass LastEvaluatedKey as ExclusiveStartKey until a reply has none, or use the SDK's paginator.",
+        "Pass LastEvaluatedKey as ExclusiveStartKey until a reply has none, even after an empty page, or use the "
+        "SDK's paginator.",
     ),
     "lost-reply": (
         "After a timeout, a broken connection or an error 500, the SDK retries a write that may have succeeded.",
@@ -82,8 +83,8 @@ def selector(trial: Trial) -> str:
     return f"{trial.kind}@{trial.site}"
 
 
-def text_lines(report: CheckReport, source_line: Callable[[CallSite], str], *, with_output: bool) -> Iterator[str]:
-    """Yield what was not exercised, the findings and a summary. `with_output` adds each failed test's output."""
+def text_lines(report: CheckReport, source_line: Callable[[CallSite], str], *, is_selection: bool) -> Iterator[str]:
+    """Yield what was not exercised, the findings and a summary. A selection of sites gets the tests' output too."""
     by_reason = defaultdict[tuple[Kind, str], list[str]](list)
     for target in report.not_exercised:
         by_reason[target.kind, target.reason or "the check was interrupted"].append(str(target.site))
@@ -94,12 +95,13 @@ def text_lines(report: CheckReport, source_line: Callable[[CallSite], str], *, w
         more = f" and {len(sites) - NOT_EXERCISED_MAX} more" if sites[NOT_EXERCISED_MAX:] else ""
         yield f"not exercised: {reason}"
         yield from _wrapped("  ", ", ".join(sites[:NOT_EXERCISED_MAX]) + more)
-    if unseen := [kind for kind in ADVICE if all(each.kind != kind for each in (*report.targets, *report.accepted))]:
-        yield from _wrapped("not exercised: ", f"no request could meet {', '.join(unseen)}")
+    seen = {each.kind for each in (*report.targets, *report.accepted)}
+    if not is_selection and (unseen := [kind for kind in ADVICE if kind not in seen]):
+        yield from _wrapped("not exercised: ", f"the tests reach no call that could show {', '.join(unseen)}")
     for finding in report.findings:
         yield ""
         yield from _finding_lines(finding, source_line(finding.trial.site), report.command(finding.trial))
-        if with_output and finding.output:
+        if is_selection and finding.output:
             yield from ("", *(f"    {printable(line.expandtabs())}".rstrip() for line in finding.output.splitlines()))
     sites_checked = len({each.site for each in report.targets if each.exercised})
     accepted = f", {len(report.accepted)} accepted" if report.accepted else ""

@@ -63,6 +63,7 @@ class TrialSearch:
         self.targets: dict[tuple[Kind, CallSite], SiteTarget] = {}
         self.sites: set[CallSite] = set()
         self.reruns = 0
+        self.is_finished = False
         self._undisturbed: dict[str, RecordedRun] = {}  # the latest of each test
         self._offers = Counter[tuple[Kind, CallSite, str]]()
         self._deciding: set[tuple[CallSite, str]] = set()
@@ -95,11 +96,13 @@ class TrialSearch:
             if runner.at_once > 1 and all(each.exercised for each in ready):
                 ready = []  # a run of many tests takes long, so further trials only fill up one that is needed anyway
             on_progress(total - len(ready), total)
-            if chosen := _choose(ready, runner):
+            is_due = runner.at_once == 1 and any(each.target.is_paused for each in self._unjudged)
+            if not is_due and (chosen := _choose(ready, runner)):
                 self._try(chosen, runner)
             elif self._unjudged:
                 self._judge(runner)
             else:
+                self.is_finished = True
                 return
 
     def _try(self, chosen: Mapping[str, SiteTarget], runner: Runner) -> None:
@@ -131,7 +134,9 @@ class TrialSearch:
 
     def _judge(self, runner: Runner) -> None:
         """Run the tests of unjudged trials once more, undisturbed, and judge those trials."""
-        tests = dict.fromkeys(each.trial.test for each in self._unjudged)
+        tests = dict.fromkeys(
+            each.trial.test for each in sorted(self._unjudged, key=lambda each: not each.target.is_paused)
+        )
         runs = self._rerun(runner, dict.fromkeys(islice(tests, runner.at_once)))
         self._undisturbed |= runs
         due = [each for each in self._unjudged if each.trial.test in runs]

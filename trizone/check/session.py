@@ -5,19 +5,24 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from trizone.check.model import KINDS, CallSite, Kind, Trial
 from trizone.check.report import CheckReport, json_form, text_lines
 from trizone.check.search import Runner, SiteTarget, TrialSearch
 from trizone.cluster.runtime.text_files import decode_text, read_limited
+from trizone.local.terminal import printable
 
+CALL_LINES_MAX: Final = 50
+INTERRUPTED: Final = "The check was interrupted, so these findings are not complete, and no report file was written."
+_KIND_OF_FAULT: Final = {"empty-page": "short-page", "stale-reads": "stale-read", "stale-index": "stale-read"}
 _COMMENT: Final = re.compile(r"(?:#|//|/\*)\s*trizone:\s*accept\b([\w\s,-]*)")
 _SOURCE_SUFFIXES: Final = (".py", ".js", ".cjs", ".mjs", ".ts")
 
@@ -57,7 +62,8 @@ class CheckSession:
         self.search = TrialSearch()
         self.options = options
         self._accepted: list[SiteTarget] = []
-        self._baseline = _read_baseline(options.baseline) if options.baseline else set()
+        self._baseline = _read_baseline(options.baseline, options.root) if options.baseline else set()
+        self._warnings: list[str] = []
         self._lines = cache(self._read_lines)
         if options.report is not None and not _is_writable(options.report):
             raise ValueError(f"The report cannot be written to {options.report}; name a file in a folder that exists.")
@@ -88,9 +94,12 @@ class CheckSession:
         covered = {each.site for each in (*self.search.targets.values(), *self._accepted)}
         others = [] if self.options.only else sorted(self.search.sites - covered)
         report = CheckReport(list(self.search.targets.values()), self._accepted, others, self.search.reruns, command)
-        lines = list(text_lines(report, lambda site: self._source(site, 0), with_output=bool(self.options.only)))
+        lines = list(text_lines(report, lambda site: self._source(site, 0), is_selection=bool(self.options.only)))
+        lines += dict.fromkeys(self._warnings)
+        if not self.search.is_finished:
+            return [*lines, INTERRUPTED], report.confirmed > 0
         if self.options.only and not (report.targets or report.accepted):
-            lines.append(f"Warning: no call site matches {' or '.join(map(repr, self.options.only))}.")
+            return [f"Error: no call site of these tests matches {' or '.join(map(repr, self.options.only))}."], True
         if self.options.report is not None:
             try:
                 self.options.report.write_text(json.dumps(json_form(report), indent=2) + "\n")
@@ -106,12 +115,25 @@ class CheckSession:
     def _is_accepted(self, target: SiteTarget) -> bool:
         site = target.site
         listed = _ListedSite(target.kind, site.file, site.function, site.operation, site.table, site.expression)
-        above = self._source(site, 1).lstrip()
-        for comment in filter(None, (_COMMENT.search(self._source(site, 0)), _COMMENT.match(above))):
-            kinds = set(re.findall(r"[\w-]+", comment[1])).intersection(KINDS)
+        for comment in self._comments(site):
+            kinds = {_KIND_OF_FAULT.get(word, word) for word in comment.replace(",", " ").split()}
+            if unknown := kinds.difference(KINDS):
+                known = f"the kinds are {', '.join(KINDS)}, and a reason goes in parentheses"
+                self._warnings.append(printable(f"Warning: {site} accepts the unknown kind {min(unknown)!r}; {known}."))
             if not kinds or target.kind in kinds:
                 return True
         return listed.identity() in self._baseline
+
+    def _comments(self, site: CallSite) -> Iterator[str]:
+        """Yield what follows "trizone: accept" alone on the line above the site, or on any line of its call."""
+        if above := _COMMENT.match(self._source(site, 1).lstrip()):
+            yield above[1]
+        depth = 0
+        for below in range(CALL_LINES_MAX):
+            if comment := _COMMENT.search(line := self._source(site, -below)):
+                yield comment[1]
+            if (depth := depth + line.count("(") - line.count(")")) <= 0:
+                return
 
     def _source(self, site: CallSite, lines_above: int) -> str:
         lines, number = self._lines(site.file) if site.file else [], site.line - lines_above
@@ -123,14 +145,17 @@ class CheckSession:
         return []
 
 
-def _read_baseline(path: Path) -> set[tuple[str | None, ...]]:
+def _read_baseline(path: Path, root: Path) -> set[tuple[str | None, ...]]:
+    """Return the listed sites. Their files may be relative to `root`, or to the folder of the baseline."""
     try:
         content = msgspec.json.decode(decode_text(read_limited(path)), type=_BaselineFile)
     except OSError as error:
         raise ValueError(f"The baseline {path} cannot be read: {error.strerror}.") from None
     except (ValueError, msgspec.DecodeError, RecursionError) as error:
         raise ValueError(f"The baseline {path} is not the JSON report of a check: {error}.") from None
-    return {each.identity() for each in (*content.findings, *content.accepted)}
+    listed = [*content.findings, *content.accepted]
+    listed += [replace(each, file=os.path.relpath(path.parent / each.file, root)) for each in listed if each.file]
+    return {each.identity() for each in listed}
 
 
 def _is_writable(file: Path) -> bool:

@@ -65,7 +65,8 @@ def _short_page(case: Case) -> SiteVerdict | None:
     if not (case.has_changed or case.has_other_result or (last is hit and not case.endings())):
         return None  # it had all that it needed
     code = "never used that key." if last is hit else "followed the first key, but not this one."
-    return _dropped(case, last, "later pages are never read", dynamodb, code)
+    title = "an empty page is taken for the end" if last.fault == "empty-page" else "later pages are never read"
+    return _dropped(case, last, title, dynamodb, code)
 
 
 def _after_following(case: Case, title: str, dynamodb: str) -> SiteVerdict | None:

@@ -83,7 +83,7 @@ async def check_program(
             program = _Program(command, environment, front, stop, folder, session.options.root)
             code, runs = await program.first_run()
             if not front.requests or (code and WHOLE in runs):
-                say(FAILS if front.requests else f"{NO_REQUESTS} {ADVICE}")
+                say(FAILS if code else f"{NO_REQUESTS} {ADVICE}")
                 return code
             for test, run in runs.items():
                 session.search.learn(test, run, is_comparable=True)
@@ -96,7 +96,7 @@ async def check_program(
 
 def _print_progress(done: int, total: int) -> None:
     if done < total:
-        warn(f"Trizone runs the command again; {done} of {total} pairs of call site and behaviour are done.")
+        warn(f"Trizone runs the command again; it has tried {done} of {total} behaviours at call sites.")
 
 
 class _Program:

@@ -16,6 +16,7 @@ from trizone.check.model import Exchange, RecordedRun, Trial
 from trizone.check.report import selector
 from trizone.check.search import Plan, Runner
 from trizone.check.session import CheckOptions, CheckSession
+from trizone.local.terminal import counted
 from trizone.suites.call_sites import CallSites
 from trizone.suites.origins import Origins
 from trizone.suites.run import SuiteRun
@@ -142,6 +143,9 @@ class CheckPlugin:
             terminalreporter.section("Trizone check")
         for line in self._lines:
             terminalreporter.write_line(line, red=": confirmed: " in line, yellow=": possible: " in line)
+        found = (each.finding for each in self._session.search.targets.values())
+        if confirmed := [each for each in found if each and each.verdict.is_confirmed]:
+            terminalreporter._add_stats("confirmed by Trizone", confirmed)  # or the last line would say only "passed"
 
     def _limited(self, at_least_s: float = 0.0) -> Any:
         return ExitStack() if self._usual_s is None else self._watchdog.limiting(max(self._usual_s, at_least_s))
@@ -212,7 +216,7 @@ class _ProgressLine:
             return
         if self._shown is None:
             self._shown = 0
-            self._reporter.write(f"\nTrizone reruns tests for {total} pairs of call site and behaviour\n")
+            self._reporter.write(f"\nTrizone tries {counted(total, 'behaviour')} at the application's call sites\n")
         for number in range(self._shown + 1, done + 1):
             self._reporter.write("." if number % 60 and number < total else f". [{number * 100 // total:3}%]\n")
         self._shown = max(self._shown, done)

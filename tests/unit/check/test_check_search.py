@@ -93,6 +93,48 @@ def test_a_long_backoff_between_the_attempts_of_a_batch_confirms_nothing(tmp_pat
     assert (has_failed, "app.py:3: possible: the test does not end" in text) == (False, True)
 
 
+@pytest.mark.parametrize(
+    ("source", "is_accepted"),
+    [
+        ("\n# trizone: accept (a gap is harmless)\nadd()", True),
+        ("\n\nadd(\n    1,  # trizone: accept conflict, lost-reply\n)", True),
+        ("\nother()  # trizone: accept\nadd()\nother()  # trizone: accept", False),
+        ("\n\nadd()  # trizone: accept lostreply", False),
+    ],
+)
+def test_a_comment_accepts_only_its_own_call_and_kinds(tmp_path, source, is_accepted):
+    (tmp_path / "app.py").write_text(source)
+    text, has_failed = checked(tmp_path, once, twice)
+    assert (has_failed, "unknown kind" in text) == (not is_accepted, "lostreply" in source)
+
+
+def test_a_baseline_matches_from_another_folder(tmp_path):
+    (tmp_path / "known.json").write_text(
+        '{"findings": [{"kind": "lost-reply", "file": "src/app.py", "function": "charge", "operation": "UpdateItem"}]}'
+    )
+    assert not checked(tmp_path / "src", once, twice, baseline=tmp_path / "known.json")[1]
+
+
+def test_a_selection_that_matches_nothing_fails(tmp_path):
+    assert checked(tmp_path, once, twice, only=("app.py:4",))[1]
+
+
+def test_an_interruption_keeps_the_findings_so_far_and_the_older_report(tmp_path):
+    def rerun(plan):
+        if "slow" in plan:
+            raise KeyboardInterrupt
+        return {"test": twice() if plan["test"] else once()}
+
+    (file := tmp_path / "report.json").write_text("older")
+    session, other = CheckSession(CheckOptions(tmp_path, file)), once()
+    other.exchanges[0].site = CallSite("other.py", 1)
+    session.search.learn("test", once(), is_comparable=True)
+    session.search.learn("slow", other, is_comparable=True)
+    with pytest.raises(KeyboardInterrupt):
+        session.run(Runner(rerun, 1, 3, 2), lambda *_: None)
+    assert ("1 confirmed" in "".join(session.finish(str)[0]), file.read_text()) == (True, "older")
+
+
 def test_texts_from_the_application_cannot_steer_the_terminal(tmp_path):
     (tmp_path / "app.py").write_text("\n\ncharge('\x1b[2J')\n")
     failed = RecordedRun([write("lost-reply", n="\x1b[1m"), write(n="2")], "assertion", "\x1b[31m", "\x1b[32m")
