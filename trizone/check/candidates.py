@@ -24,8 +24,8 @@ class Candidate(NamedTuple):
     trial: Trial | None = None
     score: int = 0
     reason: str = ""
-    entry: str = ""
-    """As `Origin.entry`."""
+    usage: str = ""
+    """The function that the test has called, and the request's expression."""
 
 
 def candidates(test: str, run: RecordedRun, deciding: set[tuple[CallSite, str]]) -> Iterator[Candidate]:
@@ -58,7 +58,11 @@ def candidates(test: str, run: RecordedRun, deciding: set[tuple[CallSite, str]])
             if fault and run.outcome == "passed":
                 write = numbers[hidden] if kind == "stale-read" and hidden is not None else 0
                 yield Candidate(
-                    kind, site, Trial(test, kind, site, fault, occurrence, write), score, entry=each.origin.entry
+                    kind,
+                    site,
+                    Trial(test, kind, site, fault, occurrence, write),
+                    score,
+                    usage=f"{each.origin.entry} {each.expression}",
                 )
             else:
                 yield Candidate(kind, site, reason=reason or "no passing test reaches it")

@@ -79,11 +79,11 @@ class TrialSearch:
             target = self.targets.setdefault((each.kind, each.site), SiteTarget(each.kind, each.site))
             target.reason = target.reason or each.reason
             if each.trial is not None:
-                # Other tests come before further requests or parameters of one test. Other callers come before both,
-                # since the site may be a wrapper that leaves the reply to them.
-                family, caller = ((each.kind, each.site, name) for name in (test.partition("[")[0], f"<{each.entry}>"))
-                self._offers.update((family, caller))
-                rank = (self._offers[caller] > 1, self._offers[family], -each.score, next(self._order))
+                # Other tests come before further requests or parameters of one test. Other usages come before both,
+                # since the site may be a wrapper, whose callers choose the expression and read the reply.
+                family, usage = ((each.kind, each.site, name) for name in (test.partition("[")[0], f"<{each.usage}>"))
+                self._offers.update((family, usage))
+                rank = (self._offers[usage] > 1, self._offers[family], -each.score, next(self._order))
                 target.waiting.append((rank, each.trial))
                 target.waiting = sorted(target.waiting)[:KEPT_TRIALS]
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from typing import Any, Final
 
 import msgspec
@@ -32,6 +34,7 @@ NO_SITES: Final = (
     "folders named test or tests are never disturbed."
 )
 ENDED_EARLY: Final = "Nothing was checked, because the first run of the tests has ended early."
+_PYTEST_SECTION: Final = re.compile(rb"^\[(?:tool[.:])?pytest\b", re.MULTILINE)
 _SILENCED: Final = ("pytest_runtest_logreport", "pytest_exception_interact")
 
 
@@ -40,12 +43,27 @@ def register_check(
 ) -> None:
     """Add the check to this run of pytest. Raises pytest.UsageError for a bad option."""
     root = config.invocation_params.dir
+    for option, file in (("report", report), ("baseline", baseline)):
+        if file in config.invocation_params.args and _has_lost_its_configuration(config, root / file):
+            raise pytest.UsageError(
+                f"pytest has taken {file} for a test, and so has not read this project's configuration. "
+                f"Write --trizone-{option}={file}, with the equals sign."
+            )
     files = (root / each if each else None for each in (report, baseline))
     try:
         session = CheckSession(CheckOptions(root, next(files), next(files), tuple(only)))
     except ValueError as error:
         raise pytest.UsageError(str(error)) from None
     config.pluginmanager.register(CheckPlugin(run, session), "trizone-check")
+
+
+def _has_lost_its_configuration(config: pytest.Config, file: Path) -> bool:
+    """pytest looks for its configuration beside every argument that names a file, before it knows plugins' options."""
+    folder = config.invocation_params.dir
+    if config.inipath is not None or not file.is_file() or file.resolve().is_relative_to(folder.resolve()):
+        return False
+    candidates = (folder / name for name in ("pytest.ini", "pyproject.toml", "tox.ini", "setup.cfg"))
+    return any(_PYTEST_SECTION.search(each.read_bytes()) for each in candidates if each.is_file())
 
 
 class CheckPlugin:
@@ -83,7 +101,7 @@ class CheckPlugin:
                 self._session.run(Runner(self._rerun, 1, TRIALS, REPEATS), _ProgressLine(session.config))
         except KeyboardInterrupt as interruption:
             outcome.force_exception(interruption)
-        self._lines, has_failed = self._session.finish(lambda trial: self._command(session.config, trial))
+        self._lines, has_failed = self._session.finish(self._command)
         self._lines += [] if self._session.search.sites else [NO_SITES]
         session.testsfailed += has_failed
 
@@ -180,9 +198,9 @@ class CheckPlugin:
         self._error = None
         return run
 
-    def _command(self, config: pytest.Config, trial: Trial) -> str:
-        file, separator, name = trial.test.partition("::")
-        test = os.path.relpath(config.rootpath / file, self._session.options.root) + separator + name
+    def _command(self, trial: Trial) -> str:
+        _, separator, name = trial.test.partition("::")
+        test = os.path.relpath(self._items[trial.test][0].path, self._session.options.root) + separator + name
         return shlex.join(("pytest", "--trizone-check", f"--trizone-only={selector(trial)}", test))
 
 

@@ -44,3 +44,14 @@ def test_findings_are_repeated_and_accepted(tmp_path):
     (tmp_path / "report.json").rename(tmp_path / "known.json")
     last = check(tmp_path, "--trizone-baseline=known.json", project=None)
     assert (last.code, last.report["findings"]) == (0, []), last.output
+
+
+@pytest.mark.slow
+def test_a_file_elsewhere_cannot_replace_the_projects_configuration(tmp_path):
+    (known := tmp_path / "other/known.json").parent.mkdir()
+    known.write_text('{"findings": []}')
+    (folder := tmp_path / "project").mkdir()
+    checked = check(folder, "--trizone-baseline", str(known), project=EXAMPLE)
+    assert (checked.code, "with the equals sign" in checked.output) == (pytest.ExitCode.USAGE_ERROR, True), (
+        checked.output
+    )

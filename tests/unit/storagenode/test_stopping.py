@@ -8,6 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from tests.support.simulated.stores import MemoryStores
+from trizone.cluster.runtime.clock import SystemClock
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.storage.store import StoreBroken, StoreFull
 
@@ -18,7 +19,7 @@ def replicas_with_a_failing_sync(stores, error):
         for number in (1, 2)
     }
     hosted[2].store.sync = Mock(side_effect=error)
-    return SimpleNamespace(_hosted=hosted, _stores=stores)
+    return SimpleNamespace(_hosted=hosted, _stores=stores, _context=SimpleNamespace(clock=SystemClock()))
 
 
 @pytest.mark.parametrize("error", [StoreBroken, StoreFull])
