@@ -143,11 +143,11 @@ def _digest(value: object) -> str:
 
 
 def _expression(body: dict[str, Any]) -> str:
-    """Return the request's index, expressions and statements, without values."""
+    """Return the request's index, expressions and statements, without values or placeholders that look random."""
     actions = [action for each in body.get("TransactItems", ()) for action in each.values()]
     parts = [f"index {body['IndexName']}"] if "IndexName" in body else []
     for each in (body, *actions, *body.get("Statements", ()), *body.get("TransactStatements", ())):
-        parts += [each[name] for name in _EXPRESSIONS if name in each]
+        parts += [_RANDOM_PART.sub("*", each[name]) for name in _EXPRESSIONS if name in each]
         parts += [_LITERAL.sub("?", _RANDOM_PART.sub("*", each["Statement"]))] if "Statement" in each else []
     return " ".join("; ".join(dict.fromkeys(parts))[:EXPRESSION_MAX].split())
 
