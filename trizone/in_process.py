@@ -181,7 +181,7 @@ class Cluster:
 
     @cached_property
     def triggers(self) -> Triggers:
-        """The object that calls your functions with the changes of tables. See docs/using/your-tests.md."""
+        """The object that calls your functions with the changes of tables. See docs/using/fixtures.md."""
         from trizone.triggers import Triggers
 
         return Triggers(self._router_client, self._with_triggers)

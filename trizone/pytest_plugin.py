@@ -1,4 +1,4 @@
-"""Adds fixtures for temporary clusters to pytest, and the option --trizone. See docs/using/your-tests.md.
+"""Adds fixtures for temporary clusters to pytest, and the option --trizone. See docs/using/fixtures.md.
 
 pytest loads this plugin when Trizone is installed. With --trizone, all DynamoDB calls of an unchanged suite go to a
 temporary server. A *seed* is a folder of files that a new cluster loads. A test asks for a cluster like this:

@@ -1,7 +1,7 @@
 """Calls a test's Python functions with the changes of tables, as Lambda does with a DynamoDB stream.
 
 Tests reach this as `Cluster.triggers`. Each trigger is an event source *mapping*, which sends one stream to one
-function. See docs/using/your-tests.md.
+function. See docs/using/fixtures.md.
 """
 
 from __future__ import annotations

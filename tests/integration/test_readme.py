@@ -83,7 +83,7 @@ def test_each_demonstration_shows_what_its_comment_says(tmp_path: Path) -> None:
 
 def test_the_example_for_pytest_passes(trizone_client, trizone_cluster) -> None:
     names = {}
-    exec(blocks(page("docs/using/your-tests.md"), "python")[0], names)
+    exec(blocks(page("docs/using/fixtures.md"), "python")[0], names)
     names["test_orders_survive_a_crash"](trizone_client, trizone_cluster)
     assert trizone_client.list_tables()["TableNames"] == ["orders"]
 

@@ -1,4 +1,4 @@
-"""Runs the recipes of docs/using/testing-your-app.md, and shows that they catch a careless program."""
+"""Runs the recipes of docs/using/failure-recipes.md, and shows that they catch a careless program."""
 
 import inspect
 import re
@@ -8,7 +8,7 @@ import pytest
 
 from trizone import Cluster
 
-PAGE = Path(__file__).parents[3] / "docs/using/testing-your-app.md"
+PAGE = Path(__file__).parents[3] / "docs/using/failure-recipes.md"
 PREAMBLE, *BLOCKS = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
 RECIPES = {re.match(r"def (\w+)", block)[1]: block for block in BLOCKS}
 MISTAKES = {
