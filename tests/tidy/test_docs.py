@@ -9,6 +9,7 @@ import pytest
 from tests.support.sources import PACKAGES, ROOT, repository_files
 
 COLUMNS = 120
+INDEX = "docs/README.md"
 LINK = re.compile(r"(?<!!)\[[^\]]*\]\(([^)\s]+)\)")
 FENCE = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 HEADING = re.compile(r"^#+ +(.*)$", re.MULTILINE)
@@ -87,6 +88,7 @@ def test_every_decision_is_listed_with_its_title() -> None:
     assert numbers == [f"{number + 1:04}" for number in range(len(numbers))]
 
 
-def test_the_readme_links_every_page() -> None:
+def test_the_readme_leads_to_an_index_of_every_page() -> None:
     pages = {page for page in DOCS if page.startswith("docs/") and not page.startswith("docs/developing/decisions/0")}
-    assert pages <= set(LINK.findall(_read("README.md")))
+    assert pages - {INDEX} <= {f"docs/{link}" for link in LINK.findall(_read(INDEX))}
+    assert INDEX in LINK.findall(_read("README.md"))
