@@ -82,15 +82,15 @@ RANGES = {"log_segment_bytes": f"multiple of {module.LOG_BLOCK_BYTES}, ≥ {modu
 HEAD = """\
 # Configuration
 
-`trizone up` writes each process's settings into `config/` in its data directory. Change one with `--set`, as in
-`trizone up --set stream_retention=3600`. To start a single process, name its settings files:
+To change a setting, pass it to `trizone up` at every start, or put it in a process's settings file:
 
 ```sh
+trizone up --set stream_retention=3600
 trizone storagenode --config cluster.toml --config node.toml
 ```
 
 - Files are TOML, and later ones override earlier ones. `trizone cluster init` writes the file that all processes
-  share. [Install](install.md#several-servers) has complete examples of the others.
+  share. [Install](install.md#several-servers) has examples of the others, as does `data/config/`.
 - Environment variables override all files: `TRIZONE_LISTEN` sets `listen`. Separate list items with commas. A
   `TRIZONE_` variable that matches no service's setting is an error. `trizone up` ignores them and takes `--set`.
 - An unknown or invalid setting stops the process with a message and exit code 2.
@@ -106,11 +106,16 @@ def configuration() -> str:
     """The page's content."""
     classes = _classes()
     shared = list(module.Settings.__struct_fields__)
+    described_in: dict[tuple[str, str], str] = {}
     content = HEAD + "\n## Every process\n\n" + _section(module.Settings, shared, classes["Settings"])
     for name, service in SERVICES.items():
         kind = getattr(module, name, None) or getattr(cache_settings, name)
         own = [field for field in kind.__struct_fields__ if field not in shared]
         about = (kind.__doc__ or "").strip().splitlines()[0]
+        for field, text in classes[name].items():
+            first = described_in.setdefault((field, text), service)
+            if first != service:
+                classes[name][field] = f"As for [{first}](#{first})."
         content += f"\n## {service}\n\n{about}\n\n{_section(kind, own, classes[name])}"
     return content
 
