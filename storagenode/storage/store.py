@@ -1,6 +1,6 @@
 """The interface of a replica's store. The log provides durability; a store only has to be consistent. Pure.
 
-`lmdb_store` is the production implementation. `memory_store` serves tests and simulation.
+`lmdb_store` holds the rows of full replicas. Log replicas, locked replicas and tests use `memory_store`.
 """
 
 from __future__ import annotations
