@@ -305,6 +305,8 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     works on them gives a sign of life every 0.1 s."""
     slow_request_seconds: Seconds = 1.0
     """Slower requests are logged, with a breakdown of their time."""
+    capture_values: bool = False
+    """Whether watched requests show their keys and values. Test servers turn it on."""
     index_wait_seconds: Annotated[float, Meta(ge=0, le=30)] = 1.0
     """How long a read of a global secondary index waits, at most, for the writes that this router has answered. 0: it
     does not wait and may be stale, as on DynamoDB."""

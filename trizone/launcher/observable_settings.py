@@ -14,6 +14,7 @@ from trizone.launcher.services import KEY_SETTINGS
 ROUTER_SETTINGS = (
     "account_id",
     "strict",
+    "capture_values",
     "index_wait_seconds",
     "retry_seconds",
     "archive",
