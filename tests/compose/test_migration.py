@@ -221,9 +221,10 @@ def test_the_container_runs_the_test_server(command, faults):
         assert one.list_tables()["TableNames"] == ([] if faults else [TABLE])
 
 
-def test_the_readmes_steps_work_with_docker_exec():
+@pytest.mark.parametrize("path", ["README.md", "docs/using/getting-started.md"])
+def test_the_readmes_steps_work_with_docker_exec(path):
     readme = page("README.md")
-    (steps,) = [block for block in blocks(readme, "sh") if "put_orders" in block]
+    (steps,) = [block for block in blocks(page(path), "sh") if "put_orders" in block]
     with container("-e", "TRIZONE_FAULTS=on", "trizone") as name:
         docker("exec", name, "python", "-c", blocks(readme, "python")[0])
         for line in steps.replace("examples/", "/opt/trizone/examples/").splitlines():

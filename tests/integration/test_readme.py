@@ -63,6 +63,8 @@ def test_the_shell_steps_work_in_their_order(tmp_path: Path) -> None:
     others = [block for block in re.findall(r"```sh\n(.*?)```", README, re.DOTALL) if "put_orders" not in block]
     lines = "".join(others).replace("make up", "trizone up --detach")
     steps = [line for line in lines.splitlines() if line.startswith(("trizone", "python", "export"))]
+    (tmp_path / "orders.py").write_text(snippet("python", "create_table"))
+    steps.insert(1, "python orders.py")
     ended = isolated("\n".join(['python() { "$PYTHON" "$@"; }', *steps]), tmp_path)
     assert ended.returncode == 0, ended.stderr
     assert ended.stdout.count("Trizone is ready") == 3
@@ -70,10 +72,11 @@ def test_the_shell_steps_work_in_their_order(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-def test_each_demonstration_shows_what_its_comment_says(tmp_path: Path) -> None:
+@pytest.mark.parametrize("marker", ["fault add kill", "fault add throttle"])
+def test_each_demonstration_shows_what_its_comment_says(marker: str, tmp_path: Path) -> None:
     (tmp_path / "examples").symlink_to(Path(__file__).parents[2] / "examples")
     (tmp_path / "orders.py").write_text(snippet("python", "create_table"))
-    steps = [line.partition(" # ") for line in snippet("sh", "put_orders").splitlines()]
+    steps = [line.partition(" # ") for line in snippet("sh", marker).splitlines()]
     start = ['python() { "$PYTHON" "$@"; }', "trizone up --detach", "python orders.py"]
     ended = isolated("\n".join([*start, *(f"echo NEXT; {line}" for line, _, _ in steps), "trizone stop"]), tmp_path)
     assert ended.returncode == 0, ended.stderr
@@ -90,5 +93,5 @@ def test_the_example_for_pytest_passes(trizone_client, trizone_cluster) -> None:
 
 def test_a_cluster_in_a_test() -> None:
     names: dict[str, object] = {}
-    exec(snippet("python", "with Cluster()"), names)
+    exec(blocks(page("docs/using/fixtures.md", "Your own cluster"), "python")[0], names)
     assert "dynamodb" in names

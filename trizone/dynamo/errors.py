@@ -7,7 +7,7 @@ A failed condition inside the store is a value, not an exception; it becomes an 
 made.
 
 DynamoDB validates requests in two layers that word some errors differently. BatchWriteItem and PartiQL use the older
-layer; transactions and the other item operations use the current one (docs/using/errors.md).
+layer; transactions and the other item operations use the current one (docs/developing/fidelity.md).
 """
 
 from __future__ import annotations

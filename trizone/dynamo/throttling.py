@@ -1,6 +1,6 @@
 """What a throttled client sees: the exception, its text and its reason, for each cause and billing mode.
 
-The texts are those of recorded DynamoDB responses. docs/using/compatibility.md lists the cases without a recording.
+The texts are those of recorded DynamoDB responses. docs/developing/fidelity.md lists the cases without a recording.
 """
 
 from __future__ import annotations

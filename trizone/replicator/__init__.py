@@ -14,5 +14,5 @@ Invariants:
 - In the eventual mode the write with the greater `(stamp, region)` wins, so all regions converge on the same items.
 - An item's tombstone stays until no older write can arrive.
 
-docs/using/global-tables.md explains the design.
+docs/developing/change-feeds.md explains the design.
 """
