@@ -21,7 +21,7 @@ from pathlib import Path
 
 import uvloop
 
-from bench.comparison import COMPARISON, indexed_puts
+from bench.comparison import COMPARISON, TABLE_WORKLOADS
 from bench.harness.calls import prepare
 from bench.harness.load import all_of, for_seconds, run
 from bench.harness.requests import ITEMS, QUERY_PARTITIONS, TOKEN, Requests, create_table, item_of, key_of
@@ -80,7 +80,6 @@ WORKLOADS = {
     "index-query": _query_index,
     "index-put": COMPARISON["put 1 KB"],
 }
-TWO_INDEXES = "two-indexes-put"
 
 
 def median_interval(values: Sequence[float]) -> tuple[float, float]:
@@ -105,8 +104,8 @@ class Side:
             prepare(endpoint, made.table, **({"GlobalSecondaryIndexes": [INDEX]} if made.table == "indexed" else {}))
             uvloop.run(run(endpoint, all_of(made.loading()), 64))
         self._requests = {name: made.workload(name, WORKLOADS[name]) for name, made in tables.items()}
-        if TWO_INDEXES in names:
-            self._requests[TWO_INDEXES] = indexed_puts(endpoint, "two-indexes")
+        self._requests |= {name: each.start(endpoint, name) for name, each in TABLE_WORKLOADS.items() if name in names}
+        settle(pids)
 
     def measure(self, name: str, seconds: float) -> tuple[float, float]:
         """Requests a second, and CPU seconds a request."""
@@ -114,7 +113,7 @@ class Side:
         measured = uvloop.run(run(self._endpoint, for_seconds(self._requests[name], seconds), self._connections))
         if measured.errors and name != "transaction":  # transactions conflict
             sys.exit(f"{measured.errors} requests of the workload {name} failed.")
-        if "index" in name:
+        if "index" in name or name in TABLE_WORKLOADS:
             settle(self._pids)
         answers = len(measured.latencies)
         return answers / measured.seconds, (cpu_seconds(self._pids) - before) / answers
@@ -156,7 +155,7 @@ def checked_out(commit: str, folder: Path, parser: argparse.ArgumentParser) -> P
 
 def add_options(parser: argparse.ArgumentParser, workloads: list[str]) -> None:
     """The options that shape the load. `workloads` are the default ones."""
-    parser.add_argument("--workloads", nargs="+", choices=[*WORKLOADS, TWO_INDEXES], default=workloads)
+    parser.add_argument("--workloads", nargs="+", choices=[*WORKLOADS, *TABLE_WORKLOADS], default=workloads)
     parser.add_argument("--pairs", type=int, default=20, help="(20)")
     parser.add_argument("--seconds", type=float, default=1.0, help="per measurement (1)")
     parser.add_argument("--connections", type=int, default=64, help="(64)")

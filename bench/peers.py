@@ -19,7 +19,7 @@ import uvloop
 
 from bench.__main__ import LOAD_CONNECTIONS
 from bench.application import application_test
-from bench.comparison import COMPARISON, INDEX_KEYS, indexed_puts
+from bench.comparison import COMPARISON, TABLE_WORKLOADS
 from bench.harness.calls import call, prepare
 from bench.harness.load import all_of, for_seconds, run
 from bench.harness.peer_servers import PEERS, install, install_moto, started
@@ -30,6 +30,16 @@ from bench.harness.server import cpu_seconds, exiting_on_sigterm, settle, starte
 
 OURS = "trizone"
 INDEXED = "put, two indexes"
+WITH_OWN_TABLE = {
+    INDEXED: "two-indexes-put",
+    "put, eight indexes": "eight-indexes-put",
+    "nested: put": "nested-put",
+    "nested: conditional update": "nested-update",
+    "nested: scan, equality filter": "nested-filter",
+    "nested: scan, range filter": "nested-range",
+    "nested: scan, projection": "nested-projection",
+}
+"""The rows that come from `TABLE_WORKLOADS`."""
 APPLICATION_PEERS = ("dynalite memory", "roto memory", "roto durable")
 TESTS_PER_ROUND = 10
 FURTHER_TESTS = 20
@@ -116,19 +126,21 @@ def compare(
     for made in tables.values():
         prepare(made.endpoint, made.table)
         uvloop.run(run(made.endpoint, all_of(made.loading()), LOAD_CONNECTIONS))
-    for workload in workloads:
+    for workload in dict.fromkeys(workloads):
         turns = {workload: options.connections}
         if workload == INDEXED:
-            requests = {name: indexed_puts(made.endpoint, f"{made.table}-indexed") for name, made in tables.items()}
             turns[f"{workload}, 1 connection"] = 1
+        indexes: list[tuple[str, str]] = []
+        if table := WITH_OWN_TABLE.get(workload):
+            requests = {name: TABLE_WORKLOADS[table].start(each.endpoint, table) for name, each in servers.items()}
+            indexes = [(table, index) for index in TABLE_WORKLOADS[table].indexes]
         else:
             requests = {name: made.workload(workload, COMPARISON[workload]) for name, made in tables.items()}
         for row, connections in turns.items():
             print(f"measuring {row}", flush=True)
             for _ in range(options.rounds):
                 for name, server in servers.items():
-                    indexed = f"{tables[name].table}-indexed" if workload == INDEXED else ""
-                    rate, details = _measure(server, requests[name], connections, options.seconds, indexed)
+                    rate, details = _measure(server, requests[name], connections, options.seconds, indexes)
                     if rate and details["errors"] > FAILED_SHARE_MAX * rate * options.seconds:
                         results.warnings.append(f"{row}, {name}: {details['errors']} requests of a round failed.")
                     results.add(name, {row: rate})
@@ -136,14 +148,14 @@ def compare(
 
 
 def _measure(
-    server: Server, requests: Iterator[bytes], connections: int, seconds: float, indexed: str
+    server: Server, requests: Iterator[bytes], connections: int, seconds: float, indexes: Sequence[tuple[str, str]]
 ) -> tuple[float, dict[str, float]]:
-    """Successful requests a second, and the other figures. The time includes updating the `indexed` table's indexes."""
+    """Successful requests a second, and the other figures. The time includes updating the `indexes`."""
     uvloop.run(run(server.endpoint, for_seconds(requests, WARM_UP_S), connections))
-    _index_lag(server, indexed)
+    _index_lag(server, indexes)
     before = cpu_seconds(server.pids)
     measured = uvloop.run(run(server.endpoint, for_seconds(requests, seconds), connections))
-    lag = _index_lag(server, indexed)
+    lag = _index_lag(server, indexes)
     settling = settle(server.pids)
     answers = len(measured.latencies)
     return answers / (measured.seconds + lag), {
@@ -157,10 +169,10 @@ def _measure(
     }
 
 
-def _index_lag(server: Server, table: str) -> float:
-    """The seconds until the table's indexes have all writes. A read of Trizone's waits for that, for up to a second."""
+def _index_lag(server: Server, indexes: Sequence[tuple[str, str]]) -> float:
+    """The seconds until each (table, index) has all writes. A read of Trizone's waits for that, for up to a second."""
     began = time.monotonic()
-    for index in INDEX_KEYS if table else ():
+    for table, index in indexes:
         waited = 1.0
         while waited >= 1.0:
             asked = time.monotonic()
@@ -174,7 +186,7 @@ PARTS = {"application": application, "pytest": pytest_runs, "rates": rates, "par
 
 def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="make bench-peers", description=__doc__)
-    peers, workloads = [peer.name for peer in PEERS], [*COMPARISON, INDEXED]
+    peers, workloads = [peer.name for peer in PEERS], [*COMPARISON, *WITH_OWN_TABLE]
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=list(PARTS), help="(all)")
     parser.add_argument("--workloads", nargs="+", choices=workloads, default=workloads, help="of the rates (all)")
     parser.add_argument("--peers", type=lambda text: text.split(","), default=peers, help=f"({','.join(peers)})")

@@ -9,15 +9,17 @@ import sys
 from argparse import Namespace
 from collections import Counter
 from importlib import import_module
+from itertools import islice
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
 import pytest
+import uvloop
 
 from bench.__main__ import ALL, bench
 from bench.application import application_test
-from bench.comparison import COMPARISON, INDEX_KEYS
+from bench.comparison import COMPARISON, INDEX_KEYS, TABLE_WORKLOADS
 from bench.expressions import EXPRESSIONS
 from bench.harness import requests
 from bench.harness.calls import call
@@ -139,6 +141,18 @@ def test_an_ephemeral_cluster_takes_puts_with_two_indexes(monkeypatch: pytest.Mo
         assert counts == [call(endpoint, "Scan", {"TableName": table, "ConsistentRead": True})["Count"]] * 2
     assert [(each["connections"], each["errors"]) for each in results.details] == [(4, 0), (1, 0)]
     assert all(found["ours"][0] > 0 for found in results.rounds.values())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", TABLE_WORKLOADS)
+def test_workloads_with_their_own_table_succeed(name: str, trizone: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(requests, "ITEMS", 20)
+    monkeypatch.setattr(requests, "PREPARED", 10)
+    monkeypatch.setattr("bench.harness.nested.ORDERS", 20)
+    sent = list(islice(TABLE_WORKLOADS[name].start(trizone, name), 20))
+    measured = uvloop.run(run(trizone, all_of(sent), connections=2))
+    call(trizone, "DeleteTable", {"TableName": name})
+    assert (measured.errors, len(measured.latencies)) == (0, 20)
 
 
 @pytest.mark.parametrize("program", ["__main__", "gigabytes.__main__", "overload", "pairs", "peers"])
