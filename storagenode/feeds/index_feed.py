@@ -27,8 +27,9 @@ from trizone.dynamo import codec
 from trizone.dynamo.change import Change
 from trizone.dynamo.codec import stamp_milliseconds
 from trizone.dynamo.indexes import IndexEntry, projection_of
+from trizone.dynamo.lazy_item import view_of
 from trizone.dynamo.table import Index, Table
-from trizone.dynamo.values import Item, load
+from trizone.dynamo.values import ItemView
 
 REQUEST_ROWS_MAX = 200
 REQUEST_BYTES_MAX = 256 << 10
@@ -41,7 +42,7 @@ WAITING_BYTES_MAX = 4 << 20
 class Image(NamedTuple):
     """An item as it was at a change."""
 
-    item: Item
+    item: ItemView
     body: bytes
     size: int
 
@@ -59,7 +60,7 @@ class Images(NamedTuple):
 def image_of(key: bytes, stored: bytes) -> Image:
     """The item in its stored bytes. Raises CorruptItem."""
     size, body = codec.opened(key, stored)
-    return Image(load(body), body, size)
+    return Image(view_of(body, size), body, size)
 
 
 def images_of(change: Change) -> Images:

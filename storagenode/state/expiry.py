@@ -111,7 +111,7 @@ class Expiry:
         return encode_expiry(ExpiryCommand(self.generation, filled, purged, through, tuple(keys), tuple(gone)))
 
     def _time(self, stored: bytes) -> int | None:
-        return expires_at(codec.body_of(stored), self.attribute, self.needle) if stored else None
+        return expires_at(codec.body_of(stored), self.attribute, self.needle, codec.size_of(stored)) if stored else None
 
 
 def with_schema(expiry: Expiry | None, table: Table, position: int, batch: WriteBatch, *, first: bool) -> Expiry | None:

@@ -12,8 +12,9 @@ from typing import NamedTuple
 from trizone.dynamo import capacity, codec
 from trizone.dynamo.indexes import IndexEntry, projection_of
 from trizone.dynamo.keys import HASH_SIZE
+from trizone.dynamo.lazy_item import view_of
 from trizone.dynamo.table import Index, Table
-from trizone.dynamo.values import Item, load
+from trizone.dynamo.values import ItemView
 from trizone.storagenode.state.writes.metering import IndexRowCosts
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import IndexCount, StoreRows, WriteBatch
@@ -25,7 +26,7 @@ class Indexed(NamedTuple):
     entries: tuple[IndexEntry | None, ...]
     size: int
     """The size of the item and all its entries, in DynamoDB's bytes."""
-    item: Item
+    item: ItemView
 
 
 class IndexEntries:
@@ -40,7 +41,7 @@ class IndexEntries:
         """The entries of the item with this row key, canonical JSON (None or empty: there is none) and size."""
         if not body:
             return self._absent
-        item = load(body)
+        item = view_of(body, size)
         entries = tuple([projection.entry(key, item, body, size) for projection in self._projections])
         return Indexed(entries, size + sum([entry.size for entry in entries if entry is not None]), item)
 

@@ -13,10 +13,10 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.expiry import expires_at, is_expired, needle_of
 from trizone.dynamo.expressions import tree
-from trizone.dynamo.expressions.projection import project
+from trizone.dynamo.expressions.projection import projector
 from trizone.dynamo.indexes import charged_size
+from trizone.dynamo.lazy_item import view_of
 from trizone.dynamo.table import Table, decode_table, encode_table
-from trizone.dynamo.values import dump, load
 from trizone.replication.messages import Entry
 from trizone.storagenode.state.applying import WriteBatchBuilder, last_delete
 from trizone.storagenode.state.changes.readers import load_readers
@@ -258,8 +258,8 @@ def _read(get: storage_pb2.Get, stored: bytes | None, schema: Table | None) -> s
     if stored is None:
         return storage_pb2.ItemReply()
     size, whole = codec.opened(get.key, stored)
-    body = dump(project(tree.decode_projection(get.projection), load(whole))) if get.projection else whole
+    body = projector(tree.decode_projection(get.projection))(view_of(whole, size)) if get.projection else whole
     reply = storage_pb2.ItemReply(item=body, size=size)
     if schema is not None and schema.vector_indexes:
-        reply.charged_size = charged_size(schema, load(whole), size)
+        reply.charged_size = charged_size(schema, view_of(whole, size), size)
     return reply

@@ -19,10 +19,11 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
 from trizone.dynamo.expressions import tree
-from trizone.dynamo.expressions.condition import holds
-from trizone.dynamo.expressions.projection import project
+from trizone.dynamo.expressions.condition import holds, required_bytes
+from trizone.dynamo.expressions.projection import projector
 from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.keys import next_key, row_key
+from trizone.dynamo.lazy_item import view_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, dump, load
 from trizone.storagenode.state.stale_reads import RowHistory
@@ -79,9 +80,12 @@ class _RowEvaluator:
         self._fetch = request.fetch
         self._count_only = request.count_only
         self._condition = tree.decode_condition(request.filter) if request.filter else None
-        self._paths = tree.decode_projection(request.projection) if request.projection else None
-        self._decodes = self._condition is not None or self._paths is not None or page.counts_vectors
+        self._project = projector(tree.decode_projection(request.projection)) if request.projection else None
+        self._decodes = self._condition is not None or self._project is not None or page.counts_vectors
         self._values: list[AttributeValue] = orjson.loads(request.values) if request.values else []
+        self._required = b""
+        if self._condition is not None and not page.counts_vectors:
+            self._required = required_bytes(self._condition, self._values)
 
     def add(self, body: bytes, size: int) -> int:
         """Add the row to the page if it passes the filter. It is decoded only for a filter, a projection or vectors.
@@ -90,33 +94,39 @@ class _RowEvaluator:
         """
         page, fetched = self._page, 0
         if self._fetch:
-            fetched, body = self._fetch_item(body)
+            size, body = self._fetch_item(body)
+            fetched = self._charge_fetch(body, size)
         if self._decodes:
-            item = load(body)
+            if self._required and body.find(self._required) < 0:
+                return fetched
+            item = view_of(body, size)
             if page.counts_vectors:
                 page.charged_size += charged_size(self._schema, item, size)
             if self._condition is not None and not holds(self._condition, item, self._values):
                 return fetched
-            if self._paths is not None:
-                body = dump(project(self._paths, item))
+            if self._project is not None:
+                body = self._project(item)
         page.count += 1
         if not self._count_only:
             page.items.append(body)
         return fetched
 
     def _fetch_item(self, entry: bytes) -> tuple[int, bytes]:
-        """Fetch and charge an index entry's whole item. Return its size rounded up to 4 KB, and its JSON."""
+        """Return the size and JSON of an index entry's whole item."""
         key = row_key(self._schema.keys, self._schema.attribute_types, load(entry))
         stored = self._store.get(key)
         if stored is None:
             raise codec.CorruptItem("an entry of a local index stands for no item")
-        size, body = codec.opened(key, stored)
+        return codec.opened(key, stored)
+
+    def _charge_fetch(self, body: bytes, size: int) -> int:
+        """Charge the page for a fetched item, and return its size rounded up to 4 KB."""
         if self._schema.vector_indexes:
-            size = charged_size(self._schema, load(body), size)
+            size = charged_size(self._schema, view_of(body, size), size)
         units = int(read_units(size, consistent=True))
         self._page.fetched_units += units
         self._page.fetched_size += units * READ_UNIT_SIZE
-        return units * READ_UNIT_SIZE, body
+        return units * READ_UNIT_SIZE
 
 
 def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:
@@ -193,7 +203,7 @@ def reply_of(page: PartitionPage, schema: Table) -> storage_pb2.QueryReply:
         fetched_units=page.fetched_units,
     )
     if page.more:
-        item = load(page.last_body)
+        item = view_of(page.last_body)
         reply.last_key = page.last_key
         names = schema.paging_attributes  # a tuple, so `+=` leaves the schema alone
         if page.index:

@@ -7,7 +7,7 @@ from typing import Final
 
 import orjson
 
-from trizone.dynamo.values import load
+from trizone.dynamo.lazy_item import view_of
 
 PAST_SECONDS_MAX: Final = 5 * 365 * 86_400
 """An expiry time further in the past than this is ignored: five years, as DynamoDB documents."""
@@ -19,15 +19,15 @@ def needle_of(attribute: str) -> bytes:
     return orjson.dumps(attribute)
 
 
-def expires_at(body: bytes, attribute: str, needle: bytes) -> int | None:
+def expires_at(body: bytes, attribute: str, needle: bytes, size: int = 0) -> int | None:
     """When the item with this canonical JSON expires, in seconds since the epoch; None: never.
 
     `needle` is the attribute's `needle_of`: items without it are not decoded. Only numbers are times; fractions are cut
-    off.
+    off. `size` is as for `view_of`.
     """
     if not attribute or needle not in body:
         return None
-    text = load(body).get(attribute, {}).get("N")
+    text = view_of(body, size).get(attribute, {}).get("N")
     if not isinstance(text, str):
         return None
     time = int(text) if text.isdecimal() else int(Decimal(text))

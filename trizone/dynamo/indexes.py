@@ -7,7 +7,7 @@ import msgspec
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large, text_size, value_size
 from trizone.dynamo.keys import base_hash, index_row_key
 from trizone.dynamo.table import Index, Table
-from trizone.dynamo.values import Item, dump
+from trizone.dynamo.values import ItemView, dump
 from trizone.dynamo.vectors.floats import FLOAT_SIZE, vector_in
 from trizone.dynamo.vectors.rows import row_body
 
@@ -31,7 +31,7 @@ class IndexProjection:
         self._types = table.attribute_types
         self._names = projected_names(table, index)
 
-    def entry(self, base_key: bytes, item: Item, body: bytes, size: int) -> IndexEntry | None:
+    def entry(self, base_key: bytes, item: ItemView, body: bytes, size: int) -> IndexEntry | None:
         """The entry of the item with row key `base_key`, None if the index leaves it out.
 
         `body` and `size` are the whole item's canonical JSON and size.
@@ -41,14 +41,14 @@ class IndexProjection:
             return None
         if self._names is None:
             return IndexEntry(key, body, size)
-        part = {name: value for name, value in item.items() if name in self._names}
+        part = {name: item[name] for name in self._names if name in item}
         return IndexEntry(key, dump(part), item_size(part))
 
 
 class VectorProjection(IndexProjection):
     """The same for a vector index. It leaves out an item whose vector predates it and does not fit."""
 
-    def entry(self, base_key: bytes, item: Item, body: bytes, size: int) -> IndexEntry | None:  # noqa: ARG002
+    def entry(self, base_key: bytes, item: ItemView, body: bytes, size: int) -> IndexEntry | None:  # noqa: ARG002
         """As `IndexProjection.entry`."""
         keys, space, names = self.index.keys, self.index.vector, self._names
         assert space is not None
@@ -73,7 +73,7 @@ def projected_names(table: Table, index: Index) -> frozenset[str] | None:
     return frozenset((*table.keys.attributes, *index.defined_attributes, *included))
 
 
-def charged_size(table: Table, item: Item, size: int) -> int:
+def charged_size(table: Table, item: ItemView, size: int) -> int:
     """The bytes for which the table charges to read or write an item of `size`. An indexed vector counts as floats."""
     for name, dimensions in {
         (each.vector.attribute, each.vector.dimensions) for each in table.vector_indexes if each.vector
@@ -83,7 +83,7 @@ def charged_size(table: Table, item: Item, size: int) -> int:
     return size
 
 
-def check_put_size(table: Table, item: Item, size: int) -> None:
+def check_put_size(table: Table, item: ItemView, size: int) -> None:
     """Raises ValidationException if an item of `size` bytes plus its local index entries exceeds the size limit. Its
     index keys must already be validated.
     """
@@ -93,7 +93,7 @@ def check_put_size(table: Table, item: Item, size: int) -> None:
         raise item_too_large()
 
 
-def local_entries_size(table: Table, item: Item, size: int) -> int:
+def local_entries_size(table: Table, item: ItemView, size: int) -> int:
     """DynamoDB's bytes of the entries that an item of `size` bytes, with valid index keys, has in the local indexes."""
     total = 0
     for index in table.local_indexes:

@@ -17,7 +17,7 @@ from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.item import binary_size, text_size
 from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Index, KeySchema, ScalarType, Table
-from trizone.dynamo.values import AttributeValue, Item
+from trizone.dynamo.values import AttributeValue, Item, ItemView
 from trizone.dynamo.vectors.floats import check_vector
 
 HASH_SIZE = 16
@@ -54,7 +54,7 @@ def partition_hash(kind: str, content: str) -> bytes:
     return digest.digest()
 
 
-def index_partition_hash(schema: KeySchema, item: Item) -> bytes:
+def index_partition_hash(schema: KeySchema, item: ItemView) -> bytes:
     """16 bytes of hash of all partition key attributes of an index; of one, the same as `partition_hash`."""
     if len(schema.hash) == 1:
         return partition_hash(*kind_and_content(item[schema.hash[0]]))
@@ -88,7 +88,7 @@ def encode_sort(kind: str, content: str) -> bytes:
     return a2b_base64(content)
 
 
-def row_key(schema: KeySchema, types: Mapping[str, ScalarType], key: Item) -> bytes:
+def row_key(schema: KeySchema, types: Mapping[str, ScalarType], key: ItemView) -> bytes:
     """The row key of a table's item, or of a Key parameter: `key` must hold valid key attributes, and may hold more."""
     name = schema.hash[0]
     kind: str = types[name]
@@ -100,7 +100,7 @@ def row_key(schema: KeySchema, types: Mapping[str, ScalarType], key: Item) -> by
     return hashed + encode_sort(kind, key[name][kind])
 
 
-def index_row_key(schema: KeySchema, types: Mapping[str, ScalarType], item: Item, base_key: bytes) -> bytes | None:
+def index_row_key(schema: KeySchema, types: Mapping[str, ScalarType], item: ItemView, base_key: bytes) -> bytes | None:
     """The row key of an item in an index, `base_key` being its row key in the table; None if the index leaves it out.
 
     An index leaves out items that lack one of its key attributes, and those that were stored before it was made with a
@@ -117,7 +117,7 @@ def index_row_key(schema: KeySchema, types: Mapping[str, ScalarType], item: Item
 
 
 def _contents(
-    names: Sequence[str], types: Mapping[str, ScalarType], item: Item, limit: int
+    names: Sequence[str], types: Mapping[str, ScalarType], item: ItemView, limit: int
 ) -> list[tuple[ScalarType, str]] | None:
     """Type and content of each key attribute; None if one is missing, empty or of another type, or exceed `limit`."""
     found, length = [], 0
@@ -172,7 +172,7 @@ def prefix_end(prefix: bytes) -> bytes:
     return head[:-1] + bytes((head[-1] + 1,)) if head else AFTER_ALL_KEYS
 
 
-def key_of(table: Table, item: Item) -> Item:
+def key_of(table: Table, item: ItemView) -> Item:
     """Just the key attributes of an item of the table."""
     return {name: item[name] for name in table.keys.attributes}
 
@@ -180,7 +180,7 @@ def key_of(table: Table, item: Item) -> Item:
 # --- key validation ---
 
 
-def validate_key(table: Table, key: Item, *, in_item: bool = False) -> None:
+def validate_key(table: Table, key: ItemView, *, in_item: bool = False) -> None:
     """Checks the Key parameter of a call: exactly the key attributes, of the right types and sizes.
 
     `in_item` allows other attributes beside them. Raises a ValidationException with DynamoDB's text.
@@ -198,7 +198,7 @@ def validate_key(table: Table, key: Item, *, in_item: bool = False) -> None:
             _check_content(table, name, content)
 
 
-def validate_item_key(table: Table, item: Item) -> None:
+def validate_item_key(table: Table, item: ItemView) -> None:
     """Checks the key attributes within an item to be put; raises a ValidationException with DynamoDB's text."""
     types = table.attribute_types
     for name in table.keys.attributes:
@@ -215,7 +215,7 @@ def validate_item_key(table: Table, item: Item) -> None:
             _check_content(table, name, content)
 
 
-def validate_index_keys(table: Table, item: Item, before: Item | None = None) -> None:
+def validate_index_keys(table: Table, item: ItemView, before: ItemView | None = None) -> None:
     """Checks the key attributes and vectors of the table's indexes within an item that is about to be stored.
 
     A missing attribute only leaves the item out of the index. For an update, `before` is the old item (empty if there
@@ -242,7 +242,7 @@ def validate_index_keys(table: Table, item: Item, before: Item | None = None) ->
             _check_sizes(index.keys, item)
 
 
-def _check_vectors(indexes: Sequence[Index], item: Item, before: Item) -> None:
+def _check_vectors(indexes: Sequence[Index], item: ItemView, before: ItemView) -> None:
     checked: set[str] = set()  # indexes on one attribute have equal dimensions
     for index in sorted(indexes, key=lambda index: index.name):
         assert index.vector is not None
@@ -325,7 +325,7 @@ def _empty_text(kind: ScalarType) -> str:
     return f"The AttributeValue for a key attribute cannot contain an empty {_EMPTY[kind]} value."
 
 
-def _check_sizes(schema: KeySchema, item: Item) -> None:
+def _check_sizes(schema: KeySchema, item: ItemView) -> None:
     if _size(item, schema.hash) > HASH_KEY_SIZE_MAX:
         raise hash_key_too_large()
     if _size(item, schema.range) > RANGE_KEY_SIZE_MAX:
@@ -338,7 +338,7 @@ _EMPTY = {"S": "string", "B": "binary"}
 _SIZES = {"S": text_size, "N": number.size, "B": binary_size}
 
 
-def _size(item: Item, names: Sequence[str]) -> int:
+def _size(item: ItemView, names: Sequence[str]) -> int:
     """Bytes of all these key attributes together."""
     return sum(_SIZES[kind](content) for kind, content in (kind_and_content(item[name]) for name in names))
 

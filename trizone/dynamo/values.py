@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from binascii import a2b_base64, b2a_base64
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from operator import is_
 from typing import Any, TypeAlias
 
@@ -24,6 +24,9 @@ AttributeValue: TypeAlias = dict[str, Any]
 
 Item: TypeAlias = dict[str, AttributeValue]
 """An attribute map."""
+
+ItemView: TypeAlias = Mapping[str, AttributeValue]
+"""An item that is only read. It may be a `LazyItem`, so look up names instead of iterating over its values."""
 
 NESTING_MAX = 32
 """Levels of a value, a scalar counting as one."""

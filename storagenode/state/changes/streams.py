@@ -16,8 +16,9 @@ from trizone.dynamo.change import Change, Touch, decode_change
 from trizone.dynamo.codec import stamp_milliseconds
 from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import key_of
+from trizone.dynamo.lazy_item import view_of
 from trizone.dynamo.table import Table, TableStream
-from trizone.dynamo.values import dump, load
+from trizone.dynamo.values import dump
 from trizone.storagenode.state.changes.stream_ranges import StreamRange, StreamRanges
 from trizone.storagenode.state.changes.stream_shards import find_shard, newest_shard, shards_from
 from trizone.storagenode.storage import layout
@@ -200,7 +201,7 @@ def _record(position: int, number: int, change: Change, table: Table, stream: Ta
     new = codec.body_of(change.after)
     if old == new:  # canonical: equal items have equal bytes
         return None
-    keys = key_of(table, load(new or old))
+    keys = key_of(table, view_of(new or old, header.size))
     shows_old, shows_new = bool(old) and stream.view in _OLD, bool(new) and stream.view in _NEW
     return Record(
         position=position,

@@ -7,6 +7,7 @@ trees. An item's *body* is its canonical JSON; its *stored* bytes add a header.
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import TypeAlias
 
 import msgspec
@@ -22,8 +23,9 @@ from trizone.dynamo.expressions import update as updates
 from trizone.dynamo.indexes import local_entries_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, update_too_large
 from trizone.dynamo.keys import validate_index_keys
+from trizone.dynamo.lazy_item import LazyItem, view_of
 from trizone.dynamo.table import Table
-from trizone.dynamo.values import AttributeValue, Item, dump, load
+from trizone.dynamo.values import AttributeValue, Item, ItemView, dump, load
 
 
 class OldItem(msgspec.Struct, frozen=True):
@@ -38,9 +40,9 @@ class OldItem(msgspec.Struct, frozen=True):
         """Canonical JSON, empty when there is no item."""
         return b"" if self.stored is None else codec.body_of(self.stored)
 
-    def item(self) -> Item:
-        """Return the decoded item, {} when there is none."""
-        return {} if self.stored is None else load(codec.body_of(self.stored))
+    def item(self) -> ItemView:
+        """Return the item, {} when there is none."""
+        return {} if self.stored is None else view_of(codec.body_of(self.stored), self.size)
 
 
 class Changed(msgspec.Struct, frozen=True):
@@ -94,22 +96,27 @@ def decide_update(update: storage_pb2.Update, old: OldItem, table: Table | None 
     before = old.item()
     values: list[AttributeValue] = orjson.loads(update.values) if update.values else []
     if update.condition and not conditions.holds(tree.decode_condition(update.condition), before, values):
-        return Refused(condition_failed(before if update.condition_return_old and before else None))
+        return Refused(condition_failed(load(old.body) if update.condition_return_old and before else None))
     actions = tree.decode_update(update.tree) if update.tree else ()
     if old.stored is None and not updates.creates_item(actions):
         return Unchanged()
+    # The actions work on a dict, which needs only the attributes that they name.
+    named = before if type(before) is dict else {name: before[name] for name in _names(update.tree) if name in before}
     try:
-        result = updates.apply_update(actions, before or load(update.key_attributes), values)
+        result = updates.apply_update(actions, named if before else load(update.key_attributes), values)
     except ApiError as error:
         return Refused(error.detached())
-    after = result.item
-    size = item_size(after)
+    after: ItemView
+    if type(before) is LazyItem:
+        after, size = before.replacing(named, result.item, old.size)
+    else:
+        after, size = result.item, item_size(result.item)
     if size > ITEM_SIZE_MAX:
         return Refused(update_too_large())
     if table is not None and (refused := _check_indexes(table, before, after, size)) is not None:
         return refused
-    body = dump(after)
-    return Changed(body, size, _return_values(update.return_values, old, before, body, result))
+    body = after.dump() if type(after) is LazyItem else dump(result.item)
+    return Changed(body, size, _return_values(update.return_values, old, named, body, result))
 
 
 def decide_write(write: ItemWrite, old: OldItem, table: Table | None) -> Outcome:
@@ -123,7 +130,13 @@ def decide_write(write: ItemWrite, old: OldItem, table: Table | None) -> Outcome
     return decide_delete(write, old) if isinstance(write, storage_pb2.Delete) else decide_check(write, old)
 
 
-def _check_indexes(table: Table, before: Item, after: Item, size: int) -> Refused | None:
+@lru_cache(maxsize=1024)
+def _names(update: bytes) -> set[str]:
+    """Return the attributes that an encoded update reads or changes."""
+    return tree.attributes_of(tree.decode_update(update) if update else ())
+
+
+def _check_indexes(table: Table, before: ItemView, after: ItemView, size: int) -> Refused | None:
     """Refuse an update that sets an invalid index key, or is too large together with its local index entries."""
     try:
         validate_index_keys(table, after, before)
@@ -157,4 +170,4 @@ def _check_condition(condition: storage_pb2.Condition, old: OldItem) -> Refused 
     values: list[AttributeValue] = orjson.loads(condition.values) if condition.values else []
     if conditions.holds(tree.decode_condition(condition.tree), before, values):
         return None
-    return Refused(condition_failed(before if condition.return_old and before else None))
+    return Refused(condition_failed(load(old.body) if condition.return_old and before else None))

@@ -8,14 +8,14 @@ from typing import Any, TypeAlias
 
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.operands import begins_with, contains, value_at, value_of
-from trizone.dynamo.values import AttributeValue, Item, compare, equal
+from trizone.dynamo.values import AttributeValue, ItemView, compare, dump, equal
 
 _Values: TypeAlias = Sequence[AttributeValue]
 
 _ORDER: dict[str, Callable[[int, int], bool]] = {"<": lt, "<=": le, ">": gt, ">=": ge}
 
 
-def holds(node: tree.Condition, item: Item, values: Sequence[AttributeValue]) -> bool:
+def holds(node: tree.Condition, item: ItemView, values: Sequence[AttributeValue]) -> bool:
     """Whether the condition holds for an item, empty where there is none. `values` are the request's, by slot.
 
     Never fails. An attribute that is missing, or of a type that the operator does not compare, makes a comparison
@@ -24,30 +24,41 @@ def holds(node: tree.Condition, item: Item, values: Sequence[AttributeValue]) ->
     return _HOLDS[type(node)](node, item, values)
 
 
-def _and(node: tree.And, item: Item, values: _Values) -> bool:
+def required_bytes(node: tree.Condition, values: Sequence[AttributeValue]) -> bytes:
+    """Return bytes that the canonical JSON of every item contains for which the condition holds. They may be empty."""
+    if type(node) is tree.And:
+        return required_bytes(node.left, values) or required_bytes(node.right, values)
+    if type(node) is tree.Compare and node.operator == "=":
+        path, value = node.left, node.right
+        if type(path) is tree.Path and type(value) is tree.Value and type(name := path.steps[-1]) is str:
+            return dump({name: values[value.slot]})[1:-1]
+    return b""
+
+
+def _and(node: tree.And, item: ItemView, values: _Values) -> bool:
     left, right = node.left, node.right
     return _HOLDS[type(left)](left, item, values) and _HOLDS[type(right)](right, item, values)
 
 
-def _or(node: tree.Or, item: Item, values: _Values) -> bool:
+def _or(node: tree.Or, item: ItemView, values: _Values) -> bool:
     left, right = node.left, node.right
     return _HOLDS[type(left)](left, item, values) or _HOLDS[type(right)](right, item, values)
 
 
-def _not(node: tree.Not, item: Item, values: _Values) -> bool:
+def _not(node: tree.Not, item: ItemView, values: _Values) -> bool:
     condition = node.condition
     return not _HOLDS[type(condition)](condition, item, values)
 
 
-def _exists(node: tree.AttributeExists, item: Item, _values: _Values) -> bool:
+def _exists(node: tree.AttributeExists, item: ItemView, _values: _Values) -> bool:
     return value_at(item, node.path.steps) is not None
 
 
-def _not_exists(node: tree.AttributeNotExists, item: Item, _values: _Values) -> bool:
+def _not_exists(node: tree.AttributeNotExists, item: ItemView, _values: _Values) -> bool:
     return value_at(item, node.path.steps) is None
 
 
-def _compare(node: tree.Compare, item: Item, values: _Values) -> bool:
+def _compare(node: tree.Compare, item: ItemView, values: _Values) -> bool:
     left, right = value_of(node.left, item, values), value_of(node.right, item, values)
     if node.operator == "=":
         return left is not None and right is not None and equal(left, right)
@@ -63,13 +74,13 @@ def _ordered(operator: str, left: AttributeValue | None, right: AttributeValue |
     return order is not None and _ORDER[operator](order, 0)
 
 
-def _between(node: tree.Between, item: Item, values: _Values) -> bool:
+def _between(node: tree.Between, item: ItemView, values: _Values) -> bool:
     value = value_of(node.operand, item, values)
     low, high = value_of(node.low, item, values), value_of(node.high, item, values)
     return _ordered(">=", value, low) and _ordered("<=", value, high)
 
 
-def _in(node: tree.In, item: Item, values: _Values) -> bool:
+def _in(node: tree.In, item: ItemView, values: _Values) -> bool:
     value = value_of(node.operand, item, values)
     if value is None:
         return False
@@ -77,23 +88,23 @@ def _in(node: tree.In, item: Item, values: _Values) -> bool:
     return any(choice is not None and equal(value, choice) for choice in choices)
 
 
-def _type(node: tree.AttributeType, item: Item, values: _Values) -> bool:
+def _type(node: tree.AttributeType, item: ItemView, values: _Values) -> bool:
     value, name = value_of(node.operand, item, values), value_of(node.type, item, values)
     return value is not None and name is not None and name.get("S") in value
 
 
-def _begins_with(node: tree.BeginsWith, item: Item, values: _Values) -> bool:
+def _begins_with(node: tree.BeginsWith, item: ItemView, values: _Values) -> bool:
     value, prefix = value_of(node.operand, item, values), value_of(node.prefix, item, values)
     return value is not None and prefix is not None and begins_with(value, prefix)
 
 
-def _contains(node: tree.Contains, item: Item, values: _Values) -> bool:
+def _contains(node: tree.Contains, item: ItemView, values: _Values) -> bool:
     container, member = value_of(node.operand, item, values), value_of(node.member, item, values)
     return container is not None and member is not None and contains(container, member)
 
 
 # A dispatch table: a filter runs for every scanned item, and `match` is several times slower.
-_HOLDS: dict[type[Any], Callable[[Any, Item, _Values], bool]] = {
+_HOLDS: dict[type[Any], Callable[[Any, ItemView, _Values], bool]] = {
     tree.And: _and,
     tree.Or: _or,
     tree.Not: _not,

@@ -10,13 +10,21 @@ from trizone.dynamo import number, values
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions.tree import Arithmetic, IfNotExists, ListAppend, Operand, Path, Size, Value
 from trizone.dynamo.item import ITEM_SIZE_MAX, update_too_large
-from trizone.dynamo.values import AttributeValue, Item
+from trizone.dynamo.lazy_item import LazyItem
+from trizone.dynamo.values import AttributeValue, ItemView
 
 
-def value_at(item: Item, steps: Sequence[str | int]) -> AttributeValue | None:
+def value_at(item: ItemView, steps: Sequence[str | int]) -> AttributeValue | None:
     """The value at a document path, or None."""
-    value: Any = item.get(steps[0])  # type: ignore[arg-type]  # the first step is a name
-    for step in steps[1:] if len(steps) > 1 else ():
+    name: Any = steps[0]
+    if len(steps) == 1:
+        return item.get(name)
+    value: Any
+    if type(item) is LazyItem and type(steps[1]) is str:
+        value = item.container(name)
+        return value_at(value["M"], steps[1:]) if value and "M" in value else None
+    value = item.get(name)
+    for step in steps[1:]:
         if value is None:
             return None
         if isinstance(step, str):
@@ -29,7 +37,7 @@ def value_at(item: Item, steps: Sequence[str | int]) -> AttributeValue | None:
     return found
 
 
-def value_of(operand: Operand, item: Item, slots: Sequence[AttributeValue]) -> AttributeValue | None:
+def value_of(operand: Operand, item: ItemView, slots: Sequence[AttributeValue]) -> AttributeValue | None:
     """The operand's value, or None where it refers to an attribute that the item does not have.
 
     Raises a ValidationException for arithmetic on anything but numbers or out of range, and for `list_append` of
@@ -43,7 +51,7 @@ def value_of(operand: Operand, item: Item, slots: Sequence[AttributeValue]) -> A
     return _computed(operand, item, slots)
 
 
-def _computed(operand: Operand, item: Item, slots: Sequence[AttributeValue]) -> AttributeValue | None:
+def _computed(operand: Operand, item: ItemView, slots: Sequence[AttributeValue]) -> AttributeValue | None:
     match operand:
         case IfNotExists(path, otherwise):
             value = value_at(item, path.steps)

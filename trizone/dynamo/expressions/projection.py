@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, TypeAlias, cast
 
 from trizone.dynamo.expressions.tree import Path, Projection
-from trizone.dynamo.values import AttributeValue, Item
+from trizone.dynamo.lazy_item import LazyItem
+from trizone.dynamo.values import AttributeValue, Item, ItemView, dump
 
 _Wanted: TypeAlias = dict[str | int, Any]
 """A trie of projected path steps. None selects the whole value."""
 
 
-def project(paths: Projection, item: Item) -> Item:
+def project(paths: Projection, item: ItemView) -> Item:
     """The values at these paths, nested as in the item. Selected list elements are compacted in list order.
 
     The paths must not overlap. The result shares parts with the item.
@@ -20,6 +22,21 @@ def project(paths: Projection, item: Item) -> Item:
         names = [cast(str, path.steps[0]) for path in paths]
         return {name: item[name] for name in names if name in item}
     return _members(_tree(paths), item)
+
+
+def projector(paths: Projection) -> Callable[[ItemView], bytes]:
+    """Return a function that gives the canonical JSON of `project(paths, item)`. It is faster for many items."""
+    names: list[Any] = [path.steps[0] for path in paths if len(path.steps) == 1]
+    if len(names) < len(paths):
+        wanted = _tree(paths)
+        return lambda item: dump(_members(wanted, item))
+
+    def whole_attributes(item: ItemView) -> bytes:
+        if type(item) is LazyItem:
+            return item.dump_only(names)
+        return dump({name: item[name] for name in names if name in item})
+
+    return whole_attributes
 
 
 def _tree(paths: Projection) -> _Wanted:
@@ -32,13 +49,14 @@ def _tree(paths: Projection) -> _Wanted:
     return root
 
 
-def _members(wanted: _Wanted, members: Item) -> Item:
+def _members(wanted: _Wanted, members: ItemView) -> Item:
     found: Item = {}
     for step, below in wanted.items():
-        value = members.get(cast(str, step))
+        name = cast(str, step)
+        value = members.container(name) if below and type(members) is LazyItem else members.get(name)
         part = _part(below, value)
         if part is not None:
-            found[cast(str, step)] = part
+            found[name] = part
     return found
 
 

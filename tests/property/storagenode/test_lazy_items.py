@@ -1,0 +1,163 @@
+"""Reads and writes that decode only the named attributes give the same results as those that decode whole items."""
+
+import lzma
+import random
+import re
+import sys
+from collections import Counter
+from itertools import islice
+from pathlib import Path
+
+import orjson
+import pytest
+
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo import codec, lazy_item
+from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions.condition import holds, required_bytes
+from trizone.dynamo.expressions.operands import value_at
+from trizone.dynamo.expressions.projection import project, projector
+from trizone.dynamo.item import ITEM_SIZE_MAX, item_size
+from trizone.dynamo.lazy_item import LazyItem, view_of
+from trizone.dynamo.values import dump, load
+from trizone.storagenode.state.writes.evaluation import Changed, OldItem, Refused, decide_update
+
+NAMES = ["a", "ab", "M", "S", "größe", "名", "\uffff", "😀", 'q"', "b\\", "\n", "\0", "\x7f", '"a":{"N":"1"}', "é" * 40]
+SEEDS = range(3)
+CASES = 500
+
+
+@pytest.fixture(autouse=True)
+def _small_items_are_lazy(monkeypatch):
+    monkeypatch.setattr(lazy_item, "EAGER_SYNTAX_BYTES_MAX", 0)
+
+
+def random_value(dice, depth=0):
+    kind = dice.random() if depth < 3 else 1
+    if kind < 0.3:
+        return {"M": random_members(dice, depth + 1)}
+    if kind < 0.45:
+        return {"L": [random_value(dice, depth + 1) for _ in range(dice.randrange(3))]}
+    texts = [{"S": dice.choice(NAMES) * dice.choice([0, 1, 90])}, {"SS": sorted(dice.sample(NAMES, 2))}]
+    return dice.choice([*texts, {"N": "1"}, {"N": "-2.5"}, {"B": "AA=="}, {"BOOL": False}, {"NULL": True}])
+
+
+def random_members(dice, depth=0):
+    return {name: random_value(dice, depth) for name in dice.sample(NAMES, dice.randrange(4 if depth else 12))}
+
+
+def random_path(dice, item, name=None):
+    """Most paths lead to a value of the item."""
+    steps = [name or dice.choice(NAMES)]
+    while dice.random() < 0.7 and (value := value_at(item, steps)) and (inner := value.get("M") or value.get("L")):
+        steps.append(dice.choice(list(inner)) if "M" in value else dice.randrange(len(inner)))
+    return tree.Path((*steps, dice.choice([0, "a"])) if dice.random() < 0.1 else tuple(steps))
+
+
+def random_condition(dice, item, values):
+    if dice.random() < 0.3:
+        left, right = (random_condition(dice, item, values) for _ in range(2))
+        return dice.choice([tree.And(left, right), tree.Or(left, right), tree.Not(left)])
+    path, value = random_path(dice, item), tree.Value(len(values))
+    values.append((dice.random() < 0.7 and value_at(item, path.steps)) or random_value(dice))
+    comparisons = [tree.Compare(operator, path, value) for operator in ("=", "=", "<>", "<=")]
+    others = [tree.Compare("=", tree.Size(path), value), tree.Compare("=", path, random_path(dice, item))]
+    return dice.choice([*comparisons, *others, tree.AttributeNotExists(path), tree.Contains(path, value)])
+
+
+def random_action(dice, item, name, values):
+    path, value = random_path(dice, item, name), tree.Value(len(values))
+    values += [random_value(dice), {"N": "99"}]
+    copied = tree.IfNotExists(random_path(dice, item), value)
+    added = tree.Add(path, tree.Value(value.slot + 1))
+    return dice.choice([tree.Set(path, value), tree.Set(path, copied), tree.Remove(path), added])
+
+
+def stored(item):
+    return OldItem(codec.encode(b"key", dump(item), (0, 0, item_size(item), 0, 0)), item_size(item))
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_filters_and_projections(seed):
+    dice, seen = random.Random(seed), Counter()
+    for _ in range(CASES):
+        item, values = random_members(dice), []
+        body = dump(item)
+        # Names must be new strings from the wire: one that was encoded before has its UTF-8 cached.
+        condition = tree.decode_condition(tree.encode(random_condition(dice, item, values)))
+        paths = tuple(random_path(dice, item, name) for name in dice.sample(NAMES, 3))
+        view = view_of(body, item_size(item))
+        assert type(view) is LazyItem
+        passes = holds(condition, item, values)
+        assert holds(condition, view, values) == passes
+        assert projector(tree.decode_projection(tree.encode(paths)))(view) == dump(project(paths, item))
+        assert dict(view) == item
+        seen[passes, required_bytes(condition, values) in body] += 1
+    assert set(seen) == {(True, True), (False, True), (False, False)}
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_updates(seed, monkeypatch):
+    dice, seen = random.Random(seed), Counter()
+    for _ in range(CASES):
+        item, values = random_members(dice) | {"pk": {"S": "key"}}, []
+        actions = tuple(random_action(dice, item, name, values) for name in dice.sample(NAMES, dice.randrange(5)))
+        update = storage_pb2.Update(
+            tree=tree.encode(actions) if actions else b"",
+            condition=tree.encode(random_condition(dice, item, values)) if dice.random() < 0.4 else b"",
+            values=orjson.dumps(values),
+            return_values=dice.randrange(5),
+            condition_return_old=True,
+        )
+        lazy = decide_update(update, stored(item))
+        with monkeypatch.context() as patch:
+            patch.setattr(lazy_item, "EAGER_SYNTAX_BYTES_MAX", sys.maxsize)
+            eager = decide_update(update, stored(item))
+        if isinstance(eager, Refused):
+            assert (lazy.error.message, dump(lazy.error.item)) == (eager.error.message, dump(eager.error.item))
+        else:
+            assert lazy == eager
+        seen[type(eager)] += 1
+    assert min(seen[Changed], seen[Refused]) > CASES / 5
+
+
+@pytest.mark.parametrize(("text", "outcome"), [("é", Changed), ("éx", Refused)])
+def test_the_size_limit_counts_undecoded_attributes(text, outcome):
+    action = tree.Set(tree.Path(("b",)), tree.Value(0))
+    update = storage_pb2.Update(tree=tree.encode((action,)), values=orjson.dumps([{"S": text}]))
+    assert type(decide_update(update, stored({"a": {"S": "x" * (ITEM_SIZE_MAX - 4)}}))) is outcome
+
+
+def test_names_keep_their_canonical_spelling_and_order():
+    codes = [*range(0x2100), *range(0xFF00, 0x10100), sys.maxunicode]
+    item = {chr(code): {"NULL": True} for code in reversed(codes)}
+    assert view_of(dump(item)).dump_only(item) == dump(item)
+
+
+def test_unnamed_values_are_not_decoded():
+    """The number is valid JSON, but too large to decode."""
+    view = view_of(b'{"a":{"M":{"b":{"N":"1"},"c":1e999}},"d":1e999}')
+    assert value_at(view, ("a", "b")) == {"N": "1"}
+    assert projector((tree.Path(("a", "b")),))(view) == b'{"a":{"M":{"b":{"N":"1"}}}}'
+
+
+def items_in(files):
+    """Yield the body and stored size of each item in these bytes, by looking for a header before a JSON object."""
+    for found in re.finditer(rb'(?s)\x01\x00..(...\x00).{13}\x00{3}.{4}(\{"[^\x00-\x1f]*\}\})', files):
+        try:
+            load(found[2])
+        except orjson.JSONDecodeError:  # cut off, or partly overwritten
+            continue
+        yield found[2], int.from_bytes(found[1], "little")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("archive", ["49acb17/data/small", "288832b/data/split", "81e4d903/data/strong"])
+def test_releases_stored_the_same_json_and_sizes(archive):
+    """A filter's byte search relies on the JSON, and an update on the size."""
+    with lzma.open(Path(__file__).parents[2] / "released" / f"{archive}.tar.xz") as file:
+        rows = set(islice(items_in(file.read(256 << 20)), 50_000))
+    assert len(rows) > 100
+    for body, size in rows:
+        assert dump(load(body)) == view_of(body, size).dump() == body
+        assert item_size(load(body)) == size
