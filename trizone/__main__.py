@@ -7,6 +7,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Sequence
+from functools import partial
 
 if sys.platform == "win32":  # before the imports that would fail there
     from trizone import _NOT_ON_WINDOWS
@@ -22,53 +23,76 @@ from trizone.local.terminal import printable
 
 __all__ = ["main"]
 
-COMMANDS = {
-    "up": "start a cluster on this machine",
-    "container": "the container image's start command: up, on all addresses",
-    "stop": "stop a cluster that trizone up started, and wait for its end",
-    "logs": "show the logs of a cluster that trizone up started",
-    "run": "run a command, such as your tests, against a temporary server",
-    "reset": "return a test server to its seed, or empty it",
-    "clock": "move a test server's clock",
-    "console": "serve a web console for a running cluster, on loopback",
-    "status": "show the health of a running cluster's processes and tables",
-    "tables": "list tables with their keys, sizes and indexes",
-    "jobs": "show the progress of long tasks, such as index backfills and splits",
-    "table": "export, import, copy, backfill or throttle a table, or show its hot keys",
-    "stack": "create tables from CloudFormation, SAM, CDK and Serverless templates",
-    "design": "try a data model: its keys, access patterns, load and cost",
-    "throttling": "show or change whether DynamoDB's throughput limits apply",
-    "partition": "split partitions",
-    "requests": "show requests as they are answered, until Ctrl-C",
-    "trigger": "run a function for every change of a table",
-    "fault": "inject faults into a running cluster",
-    "scenario": "run your program through a timeline of faults",
-    "cluster": "prepare, back up or restore a whole cluster",
-    "certs": "make certificates for mutual TLS between processes, and for HTTPS",
-    "archive": "check the archive of backups and recovery windows",
-    "user": "create, change and list users, their access keys and policies",
-    "key": "create, list, rotate, disable and enable the keys that encrypt tables",
-    "regions": "look after global tables",
-    "node": "list storage nodes, empty them and forget them",
-    "cache": "run a cache for DAX clients, or control one",
-    **{name: f"run one {name} process" for name in ("router", "storagenode", "autoadmin", "replicator")},
+GROUPS = {
+    "Run a cluster": {
+        "up": "start a cluster on this machine",
+        "stop": "stop a cluster that trizone up started",
+        "status": "show the health of a running cluster's processes and tables",
+        "logs": "show the logs of a cluster that trizone up started",
+        "console": "serve a web console for a running cluster, on loopback",
+    },
+    "Work with tables": {
+        "tables": "list tables with their keys, sizes and indexes",
+        "table": "list, describe, delete, export, import, copy or change tables",
+        "stack": "deploy CloudFormation, SAM, CDK and Serverless templates",
+        "trigger": "run a function for every change of a table",
+        "design": "try a data model: its keys, access patterns, load and cost",
+        "cache": "run a cache for DAX clients, or control one",
+    },
+    "Test an application": {
+        "run": "run a command, such as your tests, against a temporary server",
+        "requests": "show requests as they are answered, until Ctrl-C",
+        "fault": "inject faults into a running cluster",
+        "scenario": "run your program through a timeline of faults",
+        "throttling": "show or change whether DynamoDB's throughput limits apply",
+        "reset": "return a test server to its seed, or empty it",
+        "clock": "move a test server's clock",
+    },
+    "Operate a cluster": {
+        "node": "list, drain, remove and recover storage nodes",
+        "jobs": "show the progress of long tasks, such as splits",
+        "partition": "split a table's partitions",
+        "regions": "inspect, compare and detach global tables",
+        "cluster": "prepare, back up or restore a whole cluster",
+        "archive": "check the archive of backups and recovery windows",
+    },
+    "Secure a cluster": {
+        "user": "manage users, their access keys and policies",
+        "key": "manage the keys that encrypt tables",
+        "certs": "issue certificates for mutual TLS and HTTPS",
+    },
+    "Deploy processes": {
+        "container": "start a cluster on all addresses, in the container image",
+        "router": "run one router",
+        "storagenode": "run one storage node",
+        "autoadmin": "run one member of the control plane",
+        "replicator": "run one replicator of global tables",
+    },
+    "Get help": {
+        "help": "show a command's options and examples",
+        "completion": "print a script for shell completion",
+    },
 }
+COMMANDS = {name: summary for group in GROUPS.values() for name, summary in group.items()}
 """Each command with its summary, so that `trizone --help` imports none of them."""
 
 
-def parser(chosen: str | None = None) -> argparse.ArgumentParser:
+def parser(chosen: str | None = None) -> Parser:
     """Build the command line with only the `chosen` command, or by default with all.
 
     If `chosen` names no command, the parser only knows enough for `--help`, `--version` and an error.
     """
-    top = Parser(prog="trizone", description="A DynamoDB-compatible store that runs as a real cluster.")
-    commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND")
+    top = Parser(prog="trizone", description="Trizone is a replicated DynamoDB cluster to run, test against and break")
+    top.command_groups = GROUPS
+    commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", prog=top.prog)
     for name in [chosen] if chosen in COMMANDS else COMMANDS:
-        command = commands.add_parser(name, help=COMMANDS[name])
+        command = commands.add_parser(name, help=COMMANDS[name], description=COMMANDS[name])
         if chosen in (None, name):
             _define(name, command)
     if chosen not in COMMANDS:
-        top.add_argument("--version", action="version", version=f"trizone {_version()}")
+        top.add_argument(
+            "--version", action="version", version=f"trizone {_version()}", help="show the version and exit"
+        )
     return top
 
 
@@ -99,7 +123,7 @@ def _define(name: str, command: Parser) -> None:
         case "jobs":
             from trizone.cli.status import define_jobs as define
         case "table":
-            from trizone.cli.table import define_table as define
+            from trizone.cli.table.commands import define_table as define
         case "stack":
             from trizone.cli.stacks.commands import define_stack as define
         case "design":
@@ -132,6 +156,14 @@ def _define(name: str, command: Parser) -> None:
             from trizone.cli.node import define_node as define
         case "cache":
             from trizone.cli.cache import define_cache as define
+        case "help":
+            from trizone.cli.guidance.commands import define_help
+
+            define = partial(define_help, parser)
+        case "completion":
+            from trizone.cli.guidance.commands import define_completion
+
+            define = partial(define_completion, parser)
         case _:
             from trizone.cli.services import define_service as define
     define(command)
@@ -180,6 +212,7 @@ def _chosen(words: Sequence[str]) -> str | None:
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the command that `argv` names (by default the process's arguments), and return its exit code."""
     _open_standard_streams()
+    arguments = argparse.Namespace()
     try:
         words = _own_arguments(sys.argv[1:] if argv is None else argv)
         with without_garbage_collection():
@@ -192,7 +225,10 @@ def main(argv: Sequence[str] | None = None) -> int:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 128 + signal.SIGPIPE
     except (CommandError, ClientError) as error:
-        print(printable(str(error)), file=sys.stderr)  # always one line, although it may quote a file or a server
+        from trizone.cli.guidance.other_clusters import advice_after
+
+        message = f"{error}{advice_after(error, arguments)}"
+        print(printable(message), file=sys.stderr)  # always one line, although it may quote a file or a server
         return error.code if isinstance(error, CommandError) else 2 if isinstance(error, SetupError) else 1
     except KeyboardInterrupt:
         return 130

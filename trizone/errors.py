@@ -23,6 +23,10 @@ class CommandError(Exception):
         self.code = code
 
 
+class NoClusterError(CommandError):
+    """No cluster runs in the data directory."""
+
+
 class ClientError(Exception):
     """A failure of `trizone.client`, the operators' client. Its subclasses say what kind.
 
@@ -42,6 +46,10 @@ class SetupError(ClientError):
 
 class UnreachableError(ClientError):
     """The cluster, or the part of it that is needed, does not answer. A change may have been made."""
+
+
+class NoRouterError(UnreachableError):
+    """No router answers at the endpoint."""
 
 
 class AccessError(ClientError):

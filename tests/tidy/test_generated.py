@@ -1,7 +1,8 @@
-"""Generated protobuf code is what today's proto/ gives."""
+"""Generated protobuf code and the table of commands match their sources."""
 
 from __future__ import annotations
 
+import runpy
 import subprocess
 from pathlib import Path
 
@@ -24,3 +25,9 @@ def test_wire_is_fresh(tmp_path: Path) -> None:
 
 def test_wire_holds_generated_code_and_proto_holds_contracts_only() -> None:
     assert {path.suffix for path in (ROOT / "proto").iterdir()} == {".proto"}
+
+
+def test_the_table_of_commands_is_fresh() -> None:
+    tool = runpy.run_path(str(ROOT / "tools/command_table.py"))
+    page = tool["TARGET"].read_text(encoding="utf-8")
+    assert page == tool["with_current_table"](page), "Run `make generated`."

@@ -25,16 +25,16 @@ from trizone.local.arguments import Parser, byte_size
 from trizone.local.data_directory import clusters_in
 
 _FLAGS = {
-    "--listen": ("listen", "HOST:PORT", "for DAX clients; beyond loopback needs TLS (127.0.0.1:8111)"),
-    "--advertise": ("dax_advertise", "HOST:PORT", "where discovery sends clients (the address that they reached)"),
-    "--router": ("router_endpoint", "URL", "the cluster's endpoint (http://127.0.0.1:8000)"),
-    "--region": ("region", "REGION", "the cluster's region (us-east-1)"),
-    "--size": ("dax_bytes_max", "SIZE", "of both caches together (256MiB)"),
-    "--record-ttl": ("dax_record_ttl", "SECONDS", "how long items are cached; 0: until they are evicted (300)"),
-    "--query-ttl": ("dax_query_ttl", "SECONDS", "how long queries and scans are cached; 0: not at all (300)"),
-    "--refresh-delay": ("dax_refresh_delay", "SECONDS", "how long the items of a transaction stay stale (0)"),
-    "--certificate": ("dax_certificate", "FILE", "for daxs:// (PEM)"),
-    "--key": ("dax_key", "FILE", "that certificate's private key (PEM)"),
+    "--listen": ("listen", "HOST:PORT", "listen here; any address but loopback needs TLS (default: 127.0.0.1:8111)"),
+    "--advertise": ("dax_advertise", "HOST:PORT", "send clients to this address (default: the one that they reached)"),
+    "--router": ("router_endpoint", "URL", "cache the cluster at this endpoint (default: http://127.0.0.1:8000)"),
+    "--region": ("region", "REGION", "sign for this region of the cluster (default: us-east-1)"),
+    "--size": ("dax_bytes_max", "SIZE", "limit items and queries together to this size (default: 256MiB)"),
+    "--record-ttl": ("dax_record_ttl", "SECONDS", "cache items for this long; 0 is no limit (default: 300)"),
+    "--query-ttl": ("dax_query_ttl", "SECONDS", "cache queries and scans for this long; 0 is off (default: 300)"),
+    "--refresh-delay": ("dax_refresh_delay", "SECONDS", "leave a transaction's items stale for this long (default: 0)"),
+    "--certificate": ("dax_certificate", "FILE", "serve daxs:// with this PEM certificate (default: none)"),
+    "--key": ("dax_key", "FILE", "read the certificate's private key from this PEM file (default: none)"),
 }
 _COMMANDS = {
     "flush": "forget all cached items and queries",
@@ -58,16 +58,21 @@ def define_cache(cache: Parser) -> None:
         kind: Callable[[str], object] = byte_size if flag == "--size" else partial(_setting_text, setting)
         cache.add_argument(flag, dest=setting, metavar=metavar, help=text, type=kind)
     cache.set_defaults(run=_serve)
-    actions = cache.add_subparsers(dest="action", metavar="COMMAND", parser_class=Parser)
+    actions = cache.add_subparsers(dest="action", metavar="COMMAND", prog=cache.prog)
     for name, text in _COMMANDS.items():
-        command = actions.add_parser(name, help=text)
+        command = actions.add_parser(name, help=text, description=text)
         command.set_defaults(run=_control, seconds=0.0)
         if name == "advance":
-            command.add_argument("seconds", type=_seconds, metavar="SECONDS")
+            command.add_argument("seconds", type=_seconds, metavar="SECONDS", help="the number of seconds to skip")
         if name == "statistics":
-            command.add_argument("--json", action="store_true", help="for programs")
+            command.add_argument("--json", action="store_true", help="print the result as JSON")
         add_target(command, config="the cache's settings")
-        command.add_argument("--dax", type=_dax_url, metavar="URL", help="or: the cache, such as dax://127.0.0.1:8111")
+        command.add_argument(
+            "--dax",
+            type=_dax_url,
+            metavar="URL",
+            help="use the cache at this address, such as dax://127.0.0.1:8111 (default: the cluster's cache)",
+        )
 
 
 def _serve(arguments: argparse.Namespace) -> None:

@@ -23,18 +23,47 @@ from trizone.local.certificates import (
 
 def define_certs(certs: Parser) -> None:
     """Define `trizone certs`."""
-    authority = certs.add_subcommand("init", "make an authority for a cluster", _authority)
-    authority.add_argument("--directory", type=Path, default=Path("certs"), metavar="DIR", help="(./certs)")
-    authority.add_argument("--cluster-id", metavar="ID", help="of the cluster; or:")
-    authority.add_argument("--file", type=Path, metavar="FILE", help="what cluster init wrote (./cluster.toml)")
+    authority = certs.add_subcommand("init", "create a certificate authority for a cluster", _authority)
+    authority.add_argument(
+        "--directory",
+        type=Path,
+        default=Path("certs"),
+        metavar="DIR",
+        help="write the authority's files to this folder",
+    )
+    authority.add_argument(
+        "--cluster-id",
+        metavar="ID",
+        help="create the authority for the cluster with this id (default: the id in --file)",
+    )
+    authority.add_argument(
+        "--file",
+        type=Path,
+        metavar="FILE",
+        help="read the cluster's id from this file of trizone cluster init (default: ./cluster.toml)",
+    )
     authority.add_argument("--keep", action="store_true", help="do nothing if there is an authority already")
-    issue = certs.add_subcommand("issue", "make a certificate for a process, or for HTTPS at the router", _issue)
-    issue.add_argument("role", choices=(*ROLES, "https"), help="what its owner is")
-    issue.add_argument("name", nargs="?", help="of the files, and of the process in logs (the role)")
-    issue.add_argument("--directory", type=Path, default=Path("certs"), metavar="DIR", help="(./certs)")
-    issue.add_argument("--host", action="append", default=[], metavar="NAME", help="name or address that clients use")
+    issue = certs.add_subcommand("issue", "issue a certificate for a process, or for HTTPS at the router", _issue)
+    issue.add_argument("role", choices=(*ROLES, "https"), help="the role of the certificate's owner")
+    issue.add_argument("name", nargs="?", help="the name of the files, and of the process in logs (default: the role)")
+    issue.add_argument(
+        "--directory",
+        type=Path,
+        default=Path("certs"),
+        metavar="DIR",
+        help="use the authority in this folder, and write the files there",
+    )
+    issue.add_argument(
+        "--host",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="add a name or address by which clients reach the router (default: none)",
+    )
     days = number_between(1, 3_650)
-    issue.add_argument("--days", type=days, default=365, metavar="N", help="how long it is valid (365)")
+    issue.add_argument(
+        "--days", type=days, default=365, metavar="N", help="make the certificate valid for this many days"
+    )
     issue.add_argument("--keep", action="store_true", help="do nothing if the certificate is there already")
 
 

@@ -19,8 +19,10 @@ TOKEN_BYTES = 32
 def define_cluster(cluster: Parser) -> None:
     """Define `trizone cluster`."""
     init = cluster.add_subcommand("init", "write a settings file with a new cluster's id and join token", _init)
-    init.add_argument("--file", type=Path, default=Path("cluster.toml"), metavar="FILE", help="(./cluster.toml)")
-    init.add_argument("--region", type=region_name, default="us-east-1", help="that clients name (us-east-1)")
+    init.add_argument(
+        "--file", type=Path, default=Path("cluster.toml"), metavar="FILE", help="write the settings to this file"
+    )
+    init.add_argument("--region", type=region_name, default="us-east-1", help="give the cluster this region")
     init.add_argument("--admin", action="store_true", help="also make a first user (admin.toml) and access-keys.key")
     init.add_argument("--keep", action="store_true", help="do nothing if the file is there already")
     add_backup_commands(cluster)

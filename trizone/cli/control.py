@@ -10,6 +10,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from trizone.cli.guidance.other_clusters import other_cluster
 from trizone.client import connect
 from trizone.client.server_routes import CLOCK_PATH, RESET_PATH, AdvanceRequest, ClockReply, ResetRequest
 from trizone.client.target import add_target, local_directory, locate
@@ -17,6 +18,7 @@ from trizone.launcher.background import stop
 from trizone.launcher.logs import show_logs
 from trizone.local.arguments import Parser, number_between
 from trizone.local.data_directory import clusters_in
+from trizone.local.terminal import printable
 
 _UNIT_SECONDS: Final = {"": 1, "s": 1, "m": 60, "h": 3_600, "d": 86_400}
 _Reply = TypeVar("_Reply")
@@ -24,18 +26,25 @@ _Reply = TypeVar("_Reply")
 
 def define_stop(stop: Parser) -> None:
     """Define `trizone stop`."""
-    add_target(stop, config="a settings file in that directory")
+    add_target(stop, config="a settings file in its data directory")
     stop.set_defaults(run=_stop)
 
 
 def define_logs(logs: Parser) -> None:
     """Define `trizone logs`."""
-    logs.add_argument("names", nargs="*", metavar="PROCESS", help="a name or its beginning, such as router (all)")
+    logs.add_argument(
+        "names", nargs="*", metavar="PROCESS", help="a process's name or its beginning, such as router (default: all)"
+    )
     logs.add_argument("--follow", "-f", action="store_true", help="show new lines until the cluster stops")
     logs.add_argument(
-        "--lines", "-n", type=number_between(0, sys.maxsize), default=100, metavar="N", help="show the last N (100)"
+        "--lines",
+        "-n",
+        type=number_between(0, sys.maxsize),
+        default=100,
+        metavar="N",
+        help="show this many of the last lines",
     )
-    add_target(logs, config="a settings file in that directory")
+    add_target(logs, config="a settings file in its data directory")
     logs.set_defaults(run=_logs)
 
 
@@ -49,20 +58,27 @@ def define_reset(reset: Parser) -> None:
 def define_clock(clock: Parser) -> None:
     """Define `trizone clock`."""
     advance = clock.add_subcommand(
-        "advance", "move it forward, and wait until items have expired and streams are trimmed", _advance
+        "advance", "move the clock forward, and wait until items have expired and streams are trimmed", _advance
     )
-    advance.add_argument("seconds", type=_duration, metavar="TIME", help="seconds, or a time such as 15m, 2h or 30d")
+    advance.add_argument(
+        "seconds", type=_duration, metavar="TIME", help="a number of seconds, or a time such as 15m, 2h or 30d"
+    )
     _add_server_options(advance)
 
 
 def _add_server_options(command: Parser) -> None:
-    command.add_argument("--key", type=_key, help="with --isolate, only for this access key (all keys)")
+    command.add_argument(
+        "--key", type=_key, help="affect only this access key, on a server with --isolate (default: all keys)"
+    )
     add_target(command)
 
 
 def _stop(arguments: argparse.Namespace) -> None:
     data = local_directory(arguments).absolute()
-    print("Trizone has stopped." if stop(clusters_in(data)) else f"The cluster in {data} is not running.")
+    if stop(clusters_in(data)):
+        print("Trizone has stopped.")
+    else:
+        print(printable(f"The cluster in {data} is not running.{other_cluster()}"))
 
 
 def _logs(arguments: argparse.Namespace) -> None:

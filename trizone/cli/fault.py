@@ -31,7 +31,7 @@ _OPTIONS: dict[str, dict[str, Any]] = {
     **{name: {"metavar": "NAME"} for name in ("table", "index", "operation", "node", "zone")},
     **{name: {"metavar": "N", "type": int} for name in ("items", "next")},
     **{name: {"metavar": "SECONDS", "type": float} for name in ("delay", "lag")},
-    "key": {"metavar": "NAME=VALUE", "type": _key_attribute, "action": "append", "help": "only this key; repeatable"},
+    "key": {"metavar": "NAME=VALUE", "type": _key_attribute, "action": "append"},
     "attempts": {"choices": ("all", "first")},
     "direction": {"choices": ("both", "in", "out")},
 }
@@ -39,15 +39,24 @@ _OPTIONS: dict[str, dict[str, Any]] = {
 
 def define_fault(fault: Parser) -> None:
     """Define `trizone fault`."""
-    kinds = fault.add_subcommand("add", "set a fault", None).add_subparsers(dest="kind", required=True, metavar="FAULT")
+    adding = fault.add_subcommand("add", "set a fault", None)
+    kinds = adding.add_subparsers(dest="kind", required=True, metavar="FAULT", prog=adding.prog)
     for name, kind in KINDS.items():
         add = kinds.add_parser(name, help=kind.summary, description=kind.summary)
         either = add.add_mutually_exclusive_group(required=True) if kind.either else add
         for option in kind.options:
             if option == "seconds":
                 end = add.add_mutually_exclusive_group()
-                end.add_argument("--seconds", type=float, default=DEFAULT_SECONDS, help="end after this time (600)")
-                end.add_argument("--forever", dest="seconds", action="store_const", const=None, help="no time limit")
+                end.add_argument(
+                    "--seconds", type=float, default=DEFAULT_SECONDS, help="end the fault after this many seconds"
+                )
+                end.add_argument(
+                    "--forever",
+                    dest="seconds",
+                    action="store_const",
+                    const=None,
+                    help="keep the fault until it is cleared",
+                )
             else:
                 details: dict[str, Any] = {"help": kind.help_of(option), "required": option in kind.required}
                 (either if option in kind.either else add).add_argument(
@@ -57,11 +66,17 @@ def define_fault(fault: Parser) -> None:
         add.set_defaults(run=partial(_run, _add))
 
     list_ = fault.add_subcommand("list", "show the active faults", partial(_run, _list))
-    list_.add_argument("--json", action="store_true", help="print JSON")
+    list_.add_argument("--json", action="store_true", help="print the result as JSON")
     add_target(list_, url=parse_endpoint)
 
     clear = fault.add_subcommand("clear", "end one fault or all", partial(_run, _clear))
-    clear.add_argument("id", nargs="?", type=number_between(1, 10**17), metavar="ID", help="only this fault")
+    clear.add_argument(
+        "id",
+        nargs="?",
+        type=number_between(1, 10**17),
+        metavar="ID",
+        help="the id of the fault to end (default: all faults)",
+    )
     add_target(clear)
 
 

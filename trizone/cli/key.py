@@ -43,18 +43,18 @@ def define_key(key: Parser) -> None:
 
     def add(name: str, action: Action, summary: str) -> Parser:
         command = key.add_subcommand(name, summary, partial(_run, action))
-        command.add_argument("--file", type=Path, metavar="FILE", help="the key file (that of the cluster)")
+        command.add_argument("--file", type=Path, metavar="FILE", help="use this key file (default: the cluster's)")
         add_target(command)
         return command
 
     create = add("create", _create, "add a key, which tables name as alias/NAME; without a name, make a new --file")
-    create.add_argument("name", nargs="?", metavar="NAME")
-    add("list", _list, "show the keys").add_argument("--json", action="store_true", help="as JSON")
+    create.add_argument("name", nargs="?", metavar="NAME", help="the new key's name")
+    add("list", _list, "show the keys").add_argument("--json", action="store_true", help="print the result as JSON")
     rotate = add("rotate", _rotate, "add a version to a key; the older ones stay")
-    rotate.add_argument("name", nargs="?", metavar="KEY", help="a name, id or ARN (the default key)")
+    rotate.add_argument("name", nargs="?", metavar="KEY", help="the key's name, id or ARN (default: the default key)")
     for name, enabled, summary in (("disable", False, "lock"), ("enable", True, "unlock")):
         switch = add(name, partial(_switch, enabled=enabled), f"{summary} the tables that use a key")
-        switch.add_argument("name", metavar="KEY", help="a name, id or ARN")
+        switch.add_argument("name", metavar="KEY", help="the key's name, id or ARN")
 
 
 def _run(action: Action, arguments: argparse.Namespace) -> None:

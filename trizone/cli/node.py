@@ -18,37 +18,49 @@ def define_node(node: Parser) -> None:
     for action, text in (
         ("list", "show all storage nodes"),
         ("drain", "move all replicas away from a node, leaders first"),
-        ("undrain", "let a node keep what it holds after all, and get more"),
+        ("undrain", "stop draining a node, so that it gets replicas again"),
         ("remove", "forget a node that holds nothing; it never joins again under its id"),
     ):
         command = node.add_subcommand(action, text, _manage)
         add_target(command)
-        command.add_argument("--json", action="store_true", help="for programs")
+        command.add_argument("--json", action="store_true", help="print the result as JSON")
         if action != "list":
-            command.add_argument("node", metavar="NODE", help="its name, or its id")
+            command.add_argument("node", metavar="NODE", help="the node's name or id")
     _add_recover(node)
 
 
 def _add_recover(node: Parser) -> None:
     recover = node.add_subcommand(
-        "recover", "let a stopped node's replicas go on alone: others are lost for good", _recover
+        "recover", "continue with a stopped node's replicas alone, when the others are lost for good", _recover
     )
-    recover.add_argument("node", metavar="NODE", help="its name")
-    recover.add_argument("--data", type=Path, metavar="DIR", default=DATA_DEFAULT, help="of trizone up (./data); or:")
-    recover.add_argument("--config", metavar="FILE", action="append", default=[], help="the node's settings (TOML)")
+    recover.add_argument("node", metavar="NODE", help="the node's name")
+    recover.add_argument(
+        "--data",
+        type=Path,
+        metavar="DIR",
+        default=DATA_DEFAULT,
+        help="find the node in this data directory of trizone up",
+    )
+    recover.add_argument(
+        "--config",
+        metavar="FILE",
+        action="append",
+        default=[],
+        help="find the node by this settings file instead (default: none)",
+    )
     recover.add_argument(
         "--partition",
         metavar="PARTITION=REPLICA",
         action="append",
         default=[],
-        help="goes on with this replica alone; may be repeated (without it: show what the node holds)",
+        help="continue this partition with this replica alone (default: only show what the node holds)",
     )
     recover.add_argument(
         "--accept-loss",
         action="store_true",
         help="let a node start that has forgotten writes, as when all were restored from copies of different times",
     )
-    recover.add_argument("--unsafe", action="store_true", help="do it, although acknowledged writes may be lost")
+    recover.add_argument("--unsafe", action="store_true", help="go ahead, although acknowledged writes may be lost")
 
 
 def _recover(arguments: argparse.Namespace) -> None:

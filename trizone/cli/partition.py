@@ -16,14 +16,21 @@ from trizone.local.terminal import progress_bar
 def define_partition(partition: Parser) -> None:
     """Define `trizone partition`."""
     split = partition.add_subcommand("split", "split a table's largest partition in half, or one at a key", _split)
-    split.add_argument("table", metavar="TABLE", help="its name, or TABLE/INDEX for a global or vector index")
+    split.add_argument("table", metavar="TABLE", help="the table's name, or TABLE/INDEX for a global or vector index")
     split.add_argument(
         "--at",
         metavar="KEY",
         action="append",
-        help="the right child's first partition key; repeat it for the sort key, or give the whole key as JSON",
+        help="split before this partition key, or whole key in JSON; a second --at is the sort key "
+        "(default: the middle)",
     )
-    split.add_argument("--partition", type=number_between(1, 2**63), default=0, metavar="ID", help="split this one")
+    split.add_argument(
+        "--partition",
+        type=number_between(1, 2**63),
+        default=0,
+        metavar="ID",
+        help="split the partition with this id (default: the largest, or the one that holds --at)",
+    )
     split.add_argument("--no-wait", action="store_true", help="return once the split is ordered")
     add_target(split)
 

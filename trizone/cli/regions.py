@@ -24,16 +24,16 @@ JOURNAL_COLUMNS = ("strong table", "region", "state", "leader", "kept", "unappli
 def define_regions(regions: Parser) -> None:
     """Define `trizone regions`."""
     status = regions.add_subcommand("status", "show how far tables' changes have come in other regions", _status)
-    status.add_argument("--json", action="store_true", help="for programs")
+    status.add_argument("--json", action="store_true", help="print the result as JSON")
     status.add_argument("--details", "-v", action="store_true", help="show each direction between two regions")
     compare = regions.add_subcommand("compare", "compare a table in all regions now, and mend what differs", _compare)
-    compare.add_argument("table", help="its name")
-    compare.add_argument("--json", action="store_true", help="for programs")
+    compare.add_argument("table", help="the global table's name")
+    compare.add_argument("--json", action="store_true", help="print the result as JSON")
     detach = regions.add_subcommand(
-        "detach", "let one region go on alone with a strong table: two are lost for good", _detach
+        "detach", "continue a strong table in one region, when the other two are lost for good", _detach
     )
-    detach.add_argument("table", help="its name")
-    detach.add_argument("--unsafe", action="store_true", help="do it, and lose what only the other regions had")
+    detach.add_argument("table", help="the strong table's name")
+    detach.add_argument("--unsafe", action="store_true", help="go ahead, and lose what only the other regions had")
     add_target(detach, config="a replicator's settings")
     add_target(status, config="a replicator's settings", url=parse_endpoint)
     add_target(compare, config="a replicator's settings")

@@ -19,15 +19,17 @@ def define_scenario(scenario: Parser) -> None:
 
     run = scenario.add_subcommand("run", "run a program against a new cluster, and check what it saw", _run)
     run.add_argument("file", metavar="FILE", help="a scenario (TOML), or the name of a shipped one")
-    run.add_argument("program", nargs="+", metavar="PROGRAM", help="after --: your program and its arguments")
-    run.add_argument("--report", type=Path, metavar="FILE", help="where the report goes (./NAME-report.html)")
-    run.add_argument("--port", type=port_number, default=0, help="the endpoint's port (a free one)")
+    run.add_argument("program", nargs="+", metavar="PROGRAM", help="the program and its arguments, after --")
+    run.add_argument(
+        "--report", type=Path, metavar="FILE", help="write the report to this file (default: ./NAME-report.html)"
+    )
+    run.add_argument("--port", type=port_number, default=0, help="serve the endpoint at this port; 0 takes a free one")
     run.add_argument("--dynamodb-only", action="store_true", help="leave the endpoints of other AWS services alone")
 
     scenario.add_subcommand("list", "list the shipped scenarios", _list)
 
     show = scenario.add_subcommand("show", "print a shipped scenario, to start your own from", _show)
-    show.add_argument("name", choices=shipped())
+    show.add_argument("name", choices=shipped(), help="the scenario's name")
 
 
 def _run(arguments: argparse.Namespace) -> int:

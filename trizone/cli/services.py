@@ -13,7 +13,13 @@ from trizone.local.arguments import Parser
 
 def define_service(service: Parser) -> None:
     """Define the command of any service."""
-    service.add_argument("--config", metavar="FILE", action="append", default=[], help="its settings (TOML)")
+    service.add_argument(
+        "--config",
+        metavar="FILE",
+        action="append",
+        default=[],
+        help="read settings from this TOML file; later files override earlier ones (default: none)",
+    )
     service.set_defaults(run=run_service)
 
 

@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 def define_status(status: Parser) -> None:
     """Define `trizone status`."""
     status.add_argument("--details", "-v", action="store_true", help="show every partition and replica")
-    status.add_argument("--table", metavar="NAME", help="show the partitions and replicas of this table")
+    status.add_argument(
+        "--table", metavar="NAME", help="show only this table, with its partitions and replicas (default: all tables)"
+    )
     status.set_defaults(run=_status)
     _add_shared_options(status)
 
@@ -39,7 +41,7 @@ def define_jobs(jobs: Parser) -> None:
 
 
 def _add_shared_options(command: Parser) -> None:
-    command.add_argument("--json", action="store_true", help="for programs")
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
     add_target(command, url=parse_endpoint)
 
 

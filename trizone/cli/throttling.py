@@ -21,7 +21,9 @@ if TYPE_CHECKING:
 
 def define_throttling(command: Parser) -> None:
     """Define `trizone throttling`."""
-    command.add_argument("mode", nargs="?", choices=get_args(Mode), help="the cluster's new mode")
+    command.add_argument(
+        "mode", nargs="?", choices=get_args(Mode), help="the cluster's new mode (default: only show the current one)"
+    )
     add_target(command)
     command.set_defaults(run=_switch)
 

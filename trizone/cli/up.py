@@ -33,10 +33,10 @@ READY_SOCKET = "\0trizone-container-ready"
 
 def define_up(up: Parser) -> None:
     """Define `trizone up`."""
+    up.add_argument("--host", default=HOST, help="listen on this IPv4 address; any but loopback needs --auth enforce")
     up.add_argument(
-        "--host", default=HOST, help=f"the endpoint's address; beyond loopback needs --auth enforce ({HOST})"
+        "--detach", "-d", action="store_true", help="return when the cluster is ready, and leave it running"
     )
-    up.add_argument("--detach", "-d", action="store_true", help="return when it is ready and leave it running")
     _add_options(up)
     up.set_defaults(run=_up)
 
@@ -50,83 +50,189 @@ def define_container(container: Parser) -> None:
 def define_run(run: Parser) -> None:
     """Define `trizone run`."""
     run.add_argument("--isolate", action="store_true", help=ISOLATE_HELP)
-    run.add_argument("--port", type=port_number, default=0, help="the endpoint's port (a free one)")
-    run.add_argument("--region", type=region_name, help="the region of server and command (AWS_REGION, or us-east-1)")
-    run.add_argument("--seed", type=Path, metavar="FOLDER", help="load its files into tables first")
-    run.add_argument("--stack", type=Path, metavar="FILE", help="deploy this template first")
+    run.add_argument("--port", type=port_number, default=0, help="serve the endpoint at this port; 0 takes a free one")
+    run.add_argument(
+        "--region",
+        type=region_name,
+        help="give the server and the command this region (default: AWS_REGION, or us-east-1)",
+    )
+    run.add_argument(
+        "--seed", type=Path, metavar="FOLDER", help="first load this folder's files into tables (default: none)"
+    )
+    run.add_argument("--stack", type=Path, metavar="FILE", help="first deploy this template (default: none)")
     add_template_options(run)
     run.add_argument(
-        "--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="a setting; may be repeated"
+        "--set",
+        type=setting,
+        action="append",
+        default=[],
+        metavar="NAME=VALUE",
+        help="change a setting of the server (default: none)",
     )
     run.add_argument(
-        "--check", action="store_true", help="run it again under DynamoDB's documented behaviours, to find bugs"
+        "--check",
+        action="store_true",
+        help="find bugs by running the command again under DynamoDB's documented behaviours",
     )
-    run.add_argument("--report", "--trizone-report", type=Path, metavar="FILE", help="write the findings as JSON")
-    run.add_argument("--baseline", type=Path, metavar="FILE", help="accept the findings of this earlier report")
     run.add_argument(
-        "--only", action="append", default=[], metavar="KIND@SITE", help="check only this kind or site; may be repeated"
+        "--report",
+        "--trizone-report",
+        type=Path,
+        metavar="FILE",
+        help="write the findings of --check to this file, as JSON (default: none)",
+    )
+    run.add_argument(
+        "--baseline", type=Path, metavar="FILE", help="accept the findings of this earlier report (default: none)"
+    )
+    run.add_argument(
+        "--only",
+        action="append",
+        default=[],
+        metavar="KIND@SITE",
+        help="check only this kind of bug or this call site (default: all)",
     )
     run.add_argument("program", nargs=argparse.REMAINDER, metavar="-- COMMAND", help="the command and its arguments")
     run.set_defaults(run=_run_program)
 
 
 def _add_options(up: Parser) -> None:
-    up.add_argument("--console", action="store_true", help="also serve the web console, for this machine's browsers")
-    add_console_port(up)
-    up.add_argument("--dax", action="store_true", help="also run a cache for DAX clients")
-    up.add_argument("--dax-port", type=port_number, metavar="PORT", help="0: a free one (8111; with --port 0, 0)")
-    up.add_argument("--stack", type=Path, metavar="FILE", help="deploy this template at each start; it keeps all items")
-    add_template_options(up, adopts=True)
-    up.add_argument("--seed", type=Path, metavar="FOLDER", help="load its files into tables at the first start")
-    up.add_argument("--append", action="store_true", help="let --seed write to tables that have items")
-    up.add_argument("--port", type=port_number, default=8000, help="of the endpoint; 0: a free one (8000)")
-    up.add_argument("--data", type=Path, metavar="DIR", help="where the cluster lives (./data)")
-    up.add_argument(
-        "--nodes-per-zone", type=number_between(1, NODES_PER_ZONE_MAX), metavar="N", help="may grow later (1)"
+    add = up.add_argument
+    add("--port", type=port_number, default=8000, help="serve the endpoint at this port; 0 takes a free one")
+    add("--data", type=Path, metavar="DIR", help="keep the cluster's data in this folder (default: ./data)")
+    add("--ephemeral", action="store_true", help="delete all data at the end, and keep it in memory if there is room")
+    add("--single-process", action="store_true", help="run a test server, which starts quickly and keeps no data")
+    add("--isolate", action="store_true", help=f"{ISOLATE_HELP}; needs --single-process")
+    add(
+        "--throttling",
+        choices=THROTTLING_MODES,
+        help="choose whether DynamoDB's throughput limits apply (default: off)",
     )
-    up.add_argument(
-        "--auto-admins", type=int, choices=(1, 3), metavar="N", help="members of auto-admin, 1 or 3; may grow later (1)"
+    add(
+        "--root-status",
+        choices=("200", "400"),
+        help="answer GET / with this HTTP status; DynamoDB Local answers 400 (default: 200)",
     )
-    up.add_argument(
-        "--routers", type=number_between(1, ROUTERS_MAX), default=1, metavar="N", help="that share the port (1)"
-    )
-    up.add_argument("--ephemeral", action="store_true", help="keep nothing; in memory where there is room")
-    up.add_argument("--single-process", action="store_true", help="a test server: like --ephemeral, but quick to start")
-    up.add_argument("--isolate", action="store_true", help=f"with --single-process: {ISOLATE_HELP}")
-    up.add_argument("--root-status", choices=("200", "400"), help="the status of GET /; DynamoDB Local's is 400 (200)")
-    up.add_argument("--region", type=region_name, help="of a new cluster (us-east-1)")
-    up.add_argument(
-        "--regions", type=_regions, metavar="A,B", help="a cluster for each, at this port and the next ones"
-    )
-    up.add_argument("--only", type=region_name, metavar="REGION", help="of --regions run this one by itself")
-    up.add_argument("--leaders", choices=("spread", "gathered"), help="over all nodes or on one (as suits the cores)")
-    up.add_argument(
-        "--replace-after",
-        type=number_between(3, 86_400),
-        default=300,
-        metavar="SECONDS",
-        help="a silent node is given up (300)",
-    )
-    up.add_argument("--partition-bytes", type=byte_size, metavar="SIZE", help="partitions split at this size (10GiB)")
-    up.add_argument("--throttling", choices=THROTTLING_MODES, help="whether DynamoDB's throughput limits apply (off)")
-    up.add_argument("--auth", choices=AUTH_MODES, help="whether requests are verified (as before; off)")
-    up.add_argument("--credentials", type=Path, metavar="FILE", help="users beside those of trizone user (TOML)")
-    up.add_argument(
-        "--key-file", type=Path, metavar="FILE", help="the key that encrypts secrets (in ~/.config/trizone)"
-    )
-    up.add_argument(
+    add(
         "--set",
         type=setting,
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="a setting of docs/running/configuration.md, for all processes that have it; may be repeated",
+        help="apply a setting of docs/running/configuration.md to all processes that have it (default: none)",
     )
-    up.add_argument("--encrypt", action="store_true", help="encrypt all tables on disk, with a key file; stays so")
-    up.add_argument(
-        "--encryption-key-file", type=Path, metavar="FILE", help="of --encrypt, which it implies (in ~/.config/trizone)"
+    add("--console", action="store_true", help="also serve the web console, for this machine's browsers")
+    add_console_port(up)
+    add("--dax", action="store_true", help="also run a cache for DAX clients")
+    add(
+        "--dax-port",
+        type=port_number,
+        metavar="PORT",
+        help="run the cache at this port; 0 takes a free one (default: 8111, or a free one with --port 0)",
     )
-    up.add_argument("--tls", action="store_true", help="mutual TLS between processes, HTTPS for clients; stays so")
+    _add_table_options(up)
+    _add_layout_options(up)
+    _add_security_options(up)
+
+
+def _add_table_options(up: Parser) -> None:
+    add = up.add_argument_group("initial tables").add_argument
+    add(
+        "--stack",
+        type=Path,
+        metavar="FILE",
+        help="deploy this template at each start, without deleting items (default: none)",
+    )
+    add(
+        "--seed",
+        type=Path,
+        metavar="FOLDER",
+        help="load this folder's files into tables at the first start (default: none)",
+    )
+    add("--append", action="store_true", help="let --seed write to tables that have items")
+    add_template_options(up, adopts=True)
+
+
+def _add_layout_options(up: Parser) -> None:
+    add = up.add_argument_group("processes and regions").add_argument
+    add(
+        "--nodes-per-zone",
+        type=number_between(1, NODES_PER_ZONE_MAX),
+        metavar="N",
+        help="run this many storage nodes in each zone; a later start may add more (default: as before, or 1)",
+    )
+    add(
+        "--auto-admins",
+        type=int,
+        choices=(1, 3),
+        metavar="N",
+        help="run this many members of the control plane; a later start may add more (default: as before, or 1)",
+    )
+    add(
+        "--routers",
+        type=number_between(1, ROUTERS_MAX),
+        default=1,
+        metavar="N",
+        help="run this many routers, which share the endpoint's port",
+    )
+    add("--region", type=region_name, help="give a new cluster this region (default: us-east-1)")
+    add(
+        "--regions",
+        type=_regions,
+        metavar="A,B",
+        help="run a cluster for each of these regions, at --port and the next ports (default: one region)",
+    )
+    add("--only", type=region_name, metavar="REGION", help="run only this one of the --regions (default: all)")
+    add(
+        "--leaders",
+        choices=("spread", "gathered"),
+        help="spread the partitions' leaders over all nodes, or gather them on one (default: by the number of cores)",
+    )
+    add(
+        "--replace-after",
+        type=number_between(3, 86_400),
+        default=300,
+        metavar="SECONDS",
+        help="replace a storage node that has been silent for this long",
+    )
+    add(
+        "--partition-bytes",
+        type=byte_size,
+        metavar="SIZE",
+        help="split a partition when it reaches this size (default: 10GiB)",
+    )
+
+
+def _add_security_options(up: Parser) -> None:
+    add = up.add_argument_group("security").add_argument
+    add(
+        "--auth",
+        choices=AUTH_MODES,
+        help="choose whether signatures and policies are checked (default: as before, or off)",
+    )
+    add(
+        "--credentials",
+        type=Path,
+        metavar="FILE",
+        help="accept the users in this TOML file, besides those of trizone user (default: none)",
+    )
+    add(
+        "--key-file",
+        type=Path,
+        metavar="FILE",
+        help="encrypt users' secrets with the key in this file (default: a file in ~/.config/trizone)",
+    )
+    add("--encrypt", action="store_true", help="encrypt all tables on disk, at this and all later starts")
+    add(
+        "--encryption-key-file",
+        type=Path,
+        metavar="FILE",
+        help="keep the tables' keys in this file; implies --encrypt (default: a file in ~/.config/trizone)",
+    )
+    add(
+        "--tls",
+        action="store_true",
+        help="use mutual TLS between processes and HTTPS for clients, at this and all later starts",
+    )
 
 
 def _regions(text: str) -> tuple[str, ...]:
@@ -268,5 +374,5 @@ def add_console_port(command: Parser) -> None:
         "--console-port",
         type=port_number,
         metavar="PORT",
-        help="0: a free one (the endpoint's port plus 100, if that is free)",
+        help="serve the console at this port; 0 takes a free one (default: the endpoint's port plus 100, if free)",
     )

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from trizone.client.users import NewKey, UsersClient
 
 _HOURS = positive_number(36)
+_ARGUMENT_HELP = {"name": "the user's name", "id": "the access key's id", "policy": "the policy's name"}
 
 
 def define_user(user: Parser) -> None:
@@ -41,29 +42,36 @@ def define_user(user: Parser) -> None:
     def command(group: Parser, name: str, run: Callable[[argparse.Namespace], None], text: str, *names: str) -> Parser:
         made = group.add_subcommand(name, text, run)
         add_target(made, config="a router's settings")
-        made.add_argument("--key-file", type=Path, metavar="FILE", help="the key that encrypts secrets")
-        made.add_argument("--json", action="store_true", help="for programs")
+        made.add_argument(
+            "--key-file",
+            type=Path,
+            metavar="FILE",
+            help="encrypt secrets with the key in this file (default: the cluster's)",
+        )
+        made.add_argument("--json", action="store_true", help="print the result as JSON")
         for argument in names:
-            made.add_argument(argument, metavar=argument.upper())
+            made.add_argument(argument, metavar=argument.upper(), help=_ARGUMENT_HELP[argument])
         return made
 
-    create = command(user, "create", _create, "make a user, with an access key that is shown once", "name")
-    create.add_argument("--admin", action="store_true", help="who may do everything")
-    create.add_argument("--no-key", action="store_true", help="without an access key")
+    create = command(user, "create", _create, "create a user, with an access key that is shown once", "name")
+    create.add_argument("--admin", action="store_true", help="allow the user to do everything")
+    create.add_argument("--no-key", action="store_true", help="create no access key")
     command(user, "list", _list, "show users, access keys and names of policies")
     command(user, "delete", _delete, "delete a user", "name")
-    session = command(user, "session", _session, "make temporary credentials of a user", "name")
-    session.add_argument("--hours", type=_HOURS, default=1.0, metavar="N", help="how long they are good (1)")
+    session = command(user, "session", _session, "create temporary credentials for a user", "name")
+    session.add_argument(
+        "--hours", type=_HOURS, default=1.0, metavar="N", help="make the credentials valid for this many hours"
+    )
 
-    keys = user.add_subcommand("key", "access keys", None)
-    command(keys, "create", _key_create, "make one more access key, which is shown once", "name")
-    command(keys, "disable", _key_switch, "let it sign nothing until it is enabled", "name", "id")
-    command(keys, "enable", _key_switch, "let it sign again", "name", "id")
-    command(keys, "delete", _key_delete, "delete it", "name", "id")
+    keys = user.add_subcommand("key", "manage a user's access keys", None)
+    command(keys, "create", _key_create, "create another access key, which is shown once", "name")
+    command(keys, "disable", _key_switch, "refuse an access key until it is enabled again", "name", "id")
+    command(keys, "enable", _key_switch, "accept a disabled access key again", "name", "id")
+    command(keys, "delete", _key_delete, "delete an access key", "name", "id")
 
-    policies = user.add_subcommand("policy", "what a user may do", None)
+    policies = user.add_subcommand("policy", "manage the policies that say what a user may do", None)
     put = command(policies, "put", _policy_put, "give a user a policy, or change it", "name", "policy")
-    put.add_argument("file", metavar="FILE", help="the policy's document (JSON); - for standard input")
+    put.add_argument("file", metavar="FILE", help="the policy's JSON document, or - for standard input")
     command(policies, "show", _policy_show, "print a policy's document", "name", "policy")
     command(policies, "delete", _policy_delete, "take a policy away", "name", "policy")
 

@@ -22,7 +22,7 @@ from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
 from trizone.cluster.monitoring.hot_keys import HotKeys
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
 from trizone.dynamo.strict import StrictRule, rules_in_force
-from trizone.errors import AccessError, ClientError, RefusedError, UnreachableError
+from trizone.errors import AccessError, ClientError, NoRouterError, RefusedError, UnreachableError
 from trizone.local.terminal import printable
 from trizone.router.http.messages import CLUSTER_HEADER, HEALTH_HEADER, STRICT_HEADER, cluster_tag
 
@@ -124,7 +124,7 @@ class RouterClient(DynamoClient):
                 self.endpoint, self.headers = tried, {name.lower(): value for name, value in response.getheaders()}
                 return content
         reason = problem.strerror or problem if isinstance(problem, OSError) else "the exchange is not valid HTTP"
-        raise UnreachableError(f"No Trizone router answers at {self.endpoint}: {reason}.")
+        raise NoRouterError(f"No Trizone router answers at {self.endpoint}: {reason}.")
 
 
 def strict_rules_of(router: RouterClient) -> frozenset[StrictRule]:

@@ -62,13 +62,16 @@ def add_target(
 ) -> None:
     """Add the options. `config` says whose settings it takes. `url` is the type of an endpoint without an option."""
     command.set_defaults(config=[], url=None)
-    command.add_argument(
-        "--data", type=Path, metavar="DIR", default=DATA_DEFAULT, help="the data directory of trizone up (./data)"
+    group = command.add_argument_group("choosing the cluster")
+    group.add_argument(
+        "--data", type=Path, metavar="DIR", default=DATA_DEFAULT, help="use the cluster in this data directory"
     )
-    others = command.add_mutually_exclusive_group()
-    others.add_argument("--port", type=number_between(1, 65_535), help="or: the port of an endpoint on this machine")
-    others.add_argument("--config", metavar="FILE", action="append", help=f"or: {config}; may be repeated")
-    others.add_argument("--endpoint", "--endpoint-url", type=parse_endpoint, metavar="URL", help="or: an endpoint")
+    others = group.add_mutually_exclusive_group()
+    others.add_argument("--port", type=number_between(1, 65_535), help="use the one at this local port instead")
+    others.add_argument("--config", metavar="FILE", action="append", help=f"find it by {config} instead")
+    others.add_argument(
+        "--endpoint", "--endpoint-url", type=parse_endpoint, metavar="URL", help="use the one at this endpoint instead"
+    )
     if url:
         others.add_argument("url", nargs="?", type=url, metavar="URL", help="the same as --endpoint")
 

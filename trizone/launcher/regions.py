@@ -119,7 +119,7 @@ def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, R
         taken = {name: {"replicator": port} for name, port in known.items()}
         running = {name for name in known if DataDirectory(path / name).in_use()}
         chosen = ports.choose({name: ("replicator",) for name in names if name not in running}, taken, shared=True)
-        replicators = {name: purposes["replicator"] for name, purposes in chosen.items()}
+        replicators = {name: chosen[name]["replicator"] for name in (*names, *chosen)}  # commands take the first
         write_json(path / REGIONS_FILE, {"format": REGIONS_FORMAT, "replicators": replicators})
     return {
         name: RegionPorts(endpoint + number if endpoint else 0, replicators[name]) for number, name in enumerate(names)

@@ -37,26 +37,67 @@ def options_from(arguments: argparse.Namespace) -> ImportOptions:
 
 def add_import_flags(load: argparse.ArgumentParser) -> None:
     """Add a flag for each field of `ImportOptions`."""
-    load.add_argument("--name", help="the table (the one that the files name, or the folder's name)")
+    load.add_argument(
+        "--name", help="load into this table (default: the one that the files name, or the folder's name)"
+    )
     schema = load.add_mutually_exclusive_group()
-    schema.add_argument("--schema", type=Path, metavar="FILE", help="DescribeTable's output or CreateTable's input")
-    schema.add_argument("--key", type=_attribute, metavar="NAME[:TYPE]", help="or: the partition key")
-    load.add_argument("--sort-key", type=_attribute, metavar="NAME[:TYPE]", help="with --key; TYPE is S, N or B")
+    schema.add_argument(
+        "--schema",
+        type=Path,
+        metavar="FILE",
+        help="create the table from this output of DescribeTable or input of CreateTable (default: the files' schema)",
+    )
+    schema.add_argument(
+        "--key",
+        type=_attribute,
+        metavar="NAME[:TYPE]",
+        help="create the table with this partition key; TYPE is S, N or B (default: the files' schema)",
+    )
+    load.add_argument(
+        "--sort-key", type=_attribute, metavar="NAME[:TYPE]", help="add this sort key to --key (default: none)"
+    )
     load.add_argument("--append", action="store_true", help="write to a table that has items; equal keys are replaced")
     load.add_argument(
         "--format",
         choices=_FORMATS,
-        help="of all files (by their extensions); a warning names the last three where they may apply",
+        help="read all files in this format; a warning suggests a dialect that may apply "
+        "(default: by their extensions)",
     )
-    load.add_argument("--delimiter", type=_delimiter, default="", help="of CSV: one character, or tab (detected)")
-    load.add_argument("--number", action="append", default=[], metavar="COLUMN", help="a CSV column of numbers")
-    load.add_argument("--boolean", action="append", default=[], metavar="COLUMN", help="a column of true and false")
-    load.add_argument("--json", action="append", default=[], metavar="COLUMN", help="a column of plain JSON")
-    load.add_argument("--thousands", choices=("comma", "dot"), default="", help="as in 1,234.5 or 1.234,5 (detected)")
+    load.add_argument(
+        "--delimiter", type=_delimiter, default="", help="split CSV at this character, or at tab (default: detected)"
+    )
+    load.add_argument(
+        "--number",
+        action="append",
+        default=[],
+        metavar="COLUMN",
+        help="read this CSV column as numbers (default: none)",
+    )
+    load.add_argument(
+        "--boolean",
+        action="append",
+        default=[],
+        metavar="COLUMN",
+        help="read this column as true and false (default: none)",
+    )
+    load.add_argument(
+        "--json", action="append", default=[], metavar="COLUMN", help="read this column as plain JSON (default: none)"
+    )
+    load.add_argument(
+        "--thousands",
+        choices=("comma", "dot"),
+        default="",
+        help="expect this thousands separator, as in 1,234.5 or 1.234,5 (default: detected)",
+    )
     load.add_argument("--trim", action="store_true", help="remove the spaces around cells")
     load.add_argument("--skip-totals", action="store_true", help="leave out rows that begin with a cell such as Total")
-    load.add_argument("--sheet", default="", metavar="NAME", help="of a workbook (the first)")
-    load.add_argument("--encoding", type=_encoding, default="", help="of the files, such as cp1252 (UTF-8)")
+    load.add_argument("--sheet", default="", metavar="NAME", help="read this sheet of a workbook (default: the first)")
+    load.add_argument(
+        "--encoding",
+        type=_encoding,
+        default="",
+        help="read the files in this encoding, such as cp1252 (default: UTF-8)",
+    )
 
 
 def _attribute(text: str) -> tuple[str, str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
 from typing import Any, NoReturn
@@ -13,7 +13,15 @@ from typing import Any, NoReturn
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.local.terminal import printable
 
-SYNONYMS = {"start": "up", "down": "stop", "ps": "status", "ls": "list", "add": "create"}
+SYNONYMS = {
+    "start": "up",
+    "down": "stop",
+    "ps": "status",
+    "ls": "list",
+    "add": "create",
+    "rm": "delete",
+    "drop": "delete",
+}
 """What other tools call our commands."""
 SHARED_OPTIONS = (
     *("--config", "--endpoint", "--endpoint-url", "--seed", "--append"),
@@ -28,19 +36,45 @@ FIRST_OPTIONS = ("--ephemeral", "--credentials", "--data", "--help", "--nodes-pe
 class Parser(argparse.ArgumentParser):
     """Answers wrong arguments with one line and exit code 2.
 
-    It uses three private members of argparse, which has no public way to list a parser's options, to choose among the
+    It uses private members of argparse, which has no public way to list a parser's options, to choose among the
     matches of an abbreviation, or to learn which value was not a valid choice. Our tests check all three.
     """
 
+    command_groups: Mapping[str, Iterable[str]] = {}
+    """The names of the subcommands under each heading of the help, if there are too many for one list."""
+
     def add_subcommand(self, name: str, summary: str, run: Callable[[argparse.Namespace], int | None] | None) -> Parser:
         """Add a subcommand, whose name the parsed arguments get as `action`. `run` is None if it has its own."""
-        command = self._subcommands.add_parser(name, help=summary)
+        command = self._subcommands.add_parser(name, help=summary, description=summary)
         command.set_defaults(run=run)
         return command
 
     @cached_property
     def _subcommands(self) -> argparse._SubParsersAction[Parser]:
-        return self.add_subparsers(dest="action", required=True, metavar="ACTION")
+        return self.add_subparsers(dest="action", required=True, metavar="COMMAND", prog=self.prog)
+
+    @property
+    def commands(self) -> Mapping[str, Parser]:
+        """The subcommands by name."""
+        return next((each.choices for each in self._actions if isinstance(each, argparse._SubParsersAction)), {})
+
+    def command(self, name: str) -> Parser:
+        """Return a subcommand, or exit with an error if there is none of this name."""
+        if name not in self.commands:
+            self.error(f"there is no command {name!r}", _meant(name, list(self.commands)))
+        return self.commands[name]
+
+    def walk(self) -> Iterator[Parser]:
+        """Yield this command and all below it."""
+        yield self
+        for command in self.commands.values():
+            yield from command.walk()
+
+    def format_help(self) -> str:
+        """Return the page of --help."""
+        from trizone.local.help_page import help_page
+
+        return help_page(self, self.commands, self.command_groups)
 
     def error(self, message: str, meant: str | None = None) -> NoReturn:
         """Print the error and exit."""
@@ -65,10 +99,13 @@ class Parser(argparse.ArgumentParser):
         try:
             super()._check_value(action, value)
         except argparse.ArgumentError as error:
-            choices = [str(choice) for choice in action.choices or ()]
-            meant = SYNONYMS[value] if SYNONYMS.get(value) in choices else closest(str(value), choices)
-            is_command = action.nargs == argparse.PARSER
-            self.error(f"there is no command {value!r}" if is_command else str(error), meant)
+            if action.nargs == argparse.PARSER:
+                self.command(value)
+            self.error(str(error), _meant(str(value), [str(choice) for choice in action.choices or ()]))
+
+
+def _meant(word: str, choices: list[str]) -> str | None:
+    return SYNONYMS[word] if SYNONYMS.get(word) in choices else closest(word, choices)
 
 
 def number_between(low: int, high: int) -> Callable[[str], int]:

@@ -24,7 +24,7 @@ from msgspec import Meta
 
 from trizone.cluster.system import processes
 from trizone.cluster.system.files import FINDER_FILE, sync_file
-from trizone.errors import CommandError, explaining_os_errors
+from trizone.errors import CommandError, NoClusterError, explaining_os_errors
 
 FORMAT = 1
 REGIONS_FILE = "regions.json"
@@ -225,7 +225,7 @@ def clusters_in(path: Path) -> list[DataDirectory]:
         return [directory]
     if (path / REGIONS_FILE).exists() and (files := sorted(path.glob("*/cluster.json"))):
         return [DataDirectory(file.parent) for file in files]
-    raise CommandError(f"There is no cluster in {directory}; name its folder with --data, or its port with --port.")
+    raise NoClusterError(f"There is no cluster in {directory}; name its folder with --data, or its port with --port.")
 
 
 def running_cluster(path: Path) -> DataDirectory:
@@ -234,12 +234,12 @@ def running_cluster(path: Path) -> DataDirectory:
     if directory.path != path.absolute():
         raise CommandError(f"{path} holds several regions; name one, as in --data {shlex.quote(str(directory))}")
     if not directory.in_use():
-        raise CommandError(f"The cluster in {directory} is not running.", code=1)
+        raise NoClusterError(f"The cluster in {directory} is not running.", code=1)
     return directory
 
 
 def known_replicators(path: Path) -> dict[str, int]:
-    """The replicators' ports by region, as the last start had them. Raises CommandError."""
+    """The replicators' ports by region, in the order of the last start. Raises CommandError."""
     try:
         content: Any = json.loads((path / REGIONS_FILE).read_text(encoding="utf-8"))
     except FileNotFoundError:

@@ -1,7 +1,7 @@
 """Finds the data directory of a `trizone up` on this machine by the address of its endpoint.
 
 The launcher listens on a Unix socket named after that address. Like the port, the name is released when the process
-dies, so it is never stale. Both ends talk only to their own user.
+dies, so it is never stale. Both ends talk only to their own user. It also holds a claim, by which clusters are listed.
 """
 
 from __future__ import annotations
@@ -13,11 +13,22 @@ import os
 import socket
 from collections.abc import AsyncIterator
 from pathlib import Path
+from typing import NamedTuple
 
+from trizone.cluster.system import claims
 from trizone.cluster.system.sockets import address_of, is_own_user, listening
 from trizone.local.ports import ALL_ADDRESSES
 
 TIMEOUT_S = 5.0
+_LINK = "cluster"
+
+
+class RunningCluster(NamedTuple):
+    """The endpoint and the data directory of a launcher."""
+
+    port: int
+    host: str
+    data: str
 
 
 def _name(host: str, port: int) -> str:
@@ -26,7 +37,7 @@ def _name(host: str, port: int) -> str:
 
 @contextlib.asynccontextmanager
 async def announced(host: str, port: int, data: Path) -> AsyncIterator[None]:
-    """Let `find_directory` find `data` while the block runs."""
+    """Let `find_directory` and `running_clusters` find `data` while the block runs."""
 
     def answer(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if is_own_user(writer.get_extra_info("socket")):
@@ -37,7 +48,15 @@ async def announced(host: str, port: int, data: Path) -> AsyncIterator[None]:
         with contextlib.suppress(OSError):  # commands still find the cluster with --data
             bound = stack.enter_context(listening(_name(host, port)))
             stack.callback((await asyncio.start_unix_server(answer, sock=bound)).close)
+            folder = stack.enter_context(claims.claimed(f"{_name(host, port)}/{data}"))
+            (folder / _LINK).symlink_to(f"{port} {host} {data}")
         yield
+
+
+def running_clusters() -> list[RunningCluster]:
+    """List this user's clusters on this machine, by port."""
+    records = (link.split(" ", 2) for link in claims.links_named(_LINK))
+    return sorted(RunningCluster(int(port), host, data) for port, host, data in records)
 
 
 def find_directory(host: str, port: int) -> Path | None:

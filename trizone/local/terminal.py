@@ -11,6 +11,9 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from trizone.errors import CommandError
+
+DELETE_ADVICE = "Nothing was changed; add --delete-items to go ahead."
 BOLD, RED, GREEN, YELLOW = "1", "31", "32", "33"
 
 
@@ -31,13 +34,18 @@ def print_table(columns: Sequence[str], rows: Iterable[Sequence[object]], *, if_
         print(if_empty)
         return
     widths = [max(len(cell.text) for cell in column) for column in zip(*lines, strict=True)]
-    coloured = sys.stdout.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
+    coloured = has_colours()
     for line in lines:
         cells = (
             (f"\x1b[{style}m{text}\x1b[0m" if style and coloured else text) + " " * (width - len(text))
             for (text, style), width in zip(line, widths, strict=True)
         )
         print("  ".join(cells).rstrip())
+
+
+def has_colours() -> bool:
+    """Return whether standard output may get ANSI styles."""
+    return sys.stdout.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
 
 
 def _cell(value: object) -> Styled:
@@ -61,6 +69,14 @@ def is_confirmed(consequence: str) -> bool:
     """Show the consequence on the terminal, and return whether the user answers yes."""
     print(f"{consequence}\nType yes to go ahead: ", end="", file=sys.stderr, flush=True)
     return sys.stdin.buffer.readline().strip().lower() in (b"y", b"yes")
+
+
+def confirm_loss(loss: str, advice: str = DELETE_ADVICE) -> None:
+    """Raise CommandError unless the user accepts the loss. Where nobody can be asked, the error gives `advice`."""
+    if not can_ask():
+        raise CommandError(f"{loss} {advice}", code=1)
+    if not is_confirmed(loss):
+        raise CommandError("Nothing was changed.", code=1)
 
 
 def progress_bar(fraction: float, width: int = 20) -> str:

@@ -305,7 +305,7 @@ def test_a_terminal_asks_before_a_build_changes_that_of_another_project(cluster,
     try:
         assert not cluster.deploy(built("same", Orders=table())).changed
         assert deploy(second)[0] == 1
-        monkeypatch.setattr("trizone.cli.stacks.actions.can_ask", lambda: True)
+        monkeypatch.setattr("trizone.local.terminal.can_ask", lambda: True)
         for answer, expected in ((b"\n", 1), (b"yes\n", 0)):
             assert not cluster.deploy(built("a", Orders=table())).changed
             monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(answer)))

@@ -21,16 +21,32 @@ def add_backup_commands(cluster: Parser) -> None:
         "backup", "back up all tables, users, policies and stacks to the archive", _back_up_or_restore
     )
     choice = backup.add_mutually_exclusive_group()
-    choice.add_argument("name", nargs="?", type=_name, help="of the backup (the date and time)")
+    choice.add_argument("name", nargs="?", type=_name, help="the new backup's name (default: the date and time)")
     choice.add_argument("--list", action="store_true", help="show what the archive can restore")
-    choice.add_argument("--delete", type=_full_name, metavar="NAME", help="delete a backup; CLUSTER/NAME for another's")
+    choice.add_argument(
+        "--delete",
+        type=_full_name,
+        metavar="NAME",
+        help="delete this backup instead; another cluster's is named CLUSTER/NAME (default: none)",
+    )
     restore = cluster.add_subcommand("restore", "fill a new cluster from the archive", _back_up_or_restore)
-    restore.add_argument("name", nargs="?", type=_full_name, help="a backup's NAME or CLUSTER/NAME (the latest state)")
-    restore.add_argument("--time", type=_time, help="restore the tables as of this time, such as 2026-12-25T14:30:00Z")
+    restore.add_argument(
+        "name", nargs="?", type=_full_name, help="a backup's NAME or CLUSTER/NAME (default: the latest state)"
+    )
+    restore.add_argument(
+        "--time",
+        type=_time,
+        help="restore the tables as of this time, such as 2026-12-25T14:30:00Z (default: the backup's, or the latest)",
+    )
     keys = restore.add_mutually_exclusive_group()
-    keys.add_argument("--key-file", type=Path, metavar="FILE", help="the key file of the cluster that was backed up")
+    keys.add_argument(
+        "--key-file",
+        type=Path,
+        metavar="FILE",
+        help="decrypt access keys with this key file of the former cluster (default: none)",
+    )
     keys.add_argument("--without-keys", action="store_true", help="restore users without their access keys")
-    restore.add_argument("--json", action="store_true", help="list what was restored and disabled, for programs")
+    restore.add_argument("--json", action="store_true", help="list what was restored and disabled, as JSON")
     for parser in (backup, restore):
         add_target(parser, config="a router's settings")
 
@@ -39,11 +55,20 @@ def define_archive(archive: Parser) -> None:
     """Add the arguments of `trizone archive`."""
     verify = archive.add_subcommand("verify", "show what can be restored, and each missing or damaged object", _verify)
     verify.add_argument("--read-data", action="store_true", help="read every object and check its checksums")
-    verify.add_argument("--archive", metavar="URL", help="check all of this archive or folder, without a cluster")
     verify.add_argument(
-        "--set", type=_setting, metavar="NAME=VALUE", action="append", default=[], help="a setting, such as s3_endpoint"
+        "--archive",
+        metavar="URL",
+        help="check all of this archive or folder, without a cluster (default: the cluster's archive)",
     )
-    verify.add_argument("--json", action="store_true", help="for programs")
+    verify.add_argument(
+        "--set",
+        type=_setting,
+        metavar="NAME=VALUE",
+        action="append",
+        default=[],
+        help="apply a setting for reaching the archive, such as s3_endpoint (default: none)",
+    )
+    verify.add_argument("--json", action="store_true", help="print the result as JSON")
     add_target(verify, url=_endpoint)
 
 

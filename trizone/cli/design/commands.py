@@ -23,32 +23,65 @@ def define_design(design: Parser) -> None:
     init.add_argument(
         "source", type=Path, nargs="?", metavar="SOURCE", help=f"a NoSQL Workbench model, a schema file, {FILE_HELP}"
     )
-    init.add_argument("--table", action="append", default=[], metavar="NAME", help="or: a live table; may be repeated")
-    init.add_argument("-o", "--output", type=Path, metavar="FILE", help="where the design goes (standard output)")
-    init.add_argument("--force", action="store_true", help="replace FILE if it exists")
+    init.add_argument(
+        "--table",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="read this live table instead of SOURCE (default: none)",
+    )
+    init.add_argument(
+        "-o", "--output", type=Path, metavar="FILE", help="write the design to this file (default: standard output)"
+    )
+    init.add_argument("--force", action="store_true", help="replace the output file if it exists")
     add_template_options(init)
     add_target(init)
 
     check = design.add_subcommand("check", "run a design file's access patterns on a temporary cluster", _check)
-    check.add_argument("file", type=Path, metavar="FILE", help="the design (TOML)")
+    check.add_argument("file", type=Path, metavar="FILE", help="the design file, in TOML")
     check.add_argument("--load", action="store_true", help="also run the patterns' rates under DynamoDB's limits")
-    check.add_argument("--seconds", type=number_between(2, 600), metavar="N", help=f"of --load ({LOAD_S})")
+    check.add_argument(
+        "--seconds",
+        type=number_between(2, 600),
+        metavar="N",
+        help=f"run --load for this many seconds (default: {LOAD_S})",
+    )
     _add_report_options(check)
 
     advise = design.add_subcommand(
-        "advise", "make the same report from the requests of a cluster or a program", _advise
+        "advise", "report the costs and problems in the requests of a cluster or a program", _advise
     )
-    advise.add_argument("program", nargs="*", metavar="COMMAND", help="after --: run this against a temporary cluster")
-    advise.add_argument("--seconds", type=number_between(1, 10**7), metavar="N", help="watch so long (until Ctrl-C)")
-    advise.add_argument("--scale", type=positive_number(SCALE_MAX), metavar="N", help="multiply the observed rates")
-    advise.add_argument("--prices", type=Path, metavar="FILE", help="a TOML file with [prices], such as a design")
+    advise.add_argument(
+        "program",
+        nargs="*",
+        metavar="COMMAND",
+        help="a command to run against a temporary cluster, after -- (default: watch a running cluster)",
+    )
+    advise.add_argument(
+        "--seconds",
+        type=number_between(1, 10**7),
+        metavar="N",
+        help="watch the cluster for this many seconds (default: until Ctrl-C)",
+    )
+    advise.add_argument(
+        "--scale",
+        type=positive_number(SCALE_MAX),
+        metavar="N",
+        help="multiply the observed rates by this factor (default: 1)",
+    )
+    advise.add_argument(
+        "--prices",
+        type=Path,
+        metavar="FILE",
+        help="read prices from this TOML file, such as a design (default: the built-in prices)",
+    )
     _add_report_options(advise)
     add_target(advise)
 
 
 def _add_report_options(action: Parser) -> None:
     action.add_argument("--strict", action="store_true", help="exit with 1 on a warning too")
-    action.add_argument("--json", action="store_true", help="print the report for programs")
+    action.add_argument("--json", action="store_true", help="print the report as JSON")
 
 
 def _hide_cluster_warnings() -> None:

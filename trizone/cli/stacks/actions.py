@@ -14,8 +14,8 @@ from itertools import chain, count
 from pathlib import Path
 from typing import TextIO
 
+from trizone.cli.stacks.first_region import client_of_first_region
 from trizone.cli.stacks.seeds import wants_seeds
-from trizone.client import client_for
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import (
     NAME_ADVICE,
@@ -27,30 +27,29 @@ from trizone.client.stacks import (
 )
 from trizone.errors import CommandError, RefusedError
 from trizone.local.progress import print_progress_to_stderr
-from trizone.local.terminal import can_ask, counted, is_confirmed, print_table, printable
+from trizone.local.terminal import DELETE_ADVICE, confirm_loss, counted, print_table, printable
 from trizone.stacks import DeployedStack
-
-_DELETE_ADVICE = "Nothing was changed; add --delete-items to go ahead."
 
 
 def deploy(arguments: argparse.Namespace) -> None:
     """Show what a template changes, and apply it. With --json or --env, standard output gets only the result."""
     report = warn if arguments.json or arguments.env else say
-    client = _client(arguments, report)
+    router = _router(arguments)
+    client = StackClient(router, report)
     with client.planned(source_of(arguments)) as proposed:
         show_plan(proposed, report)
         _check(proposed, warn)
         if proposed.takeover:
-            _confirm(proposed.takeover, f"Nothing was changed. {NAME_ADVICE}")
+            confirm_loss(proposed.takeover, f"Nothing was changed. {NAME_ADVICE}")
         if proposed.loss and not arguments.delete_items:
-            _confirm(proposed.loss)
+            confirm_loss(proposed.loss)
         with _advice():
             stack = client.apply(proposed, delete_items=arguments.delete_items, is_confirmed=True)
     show_end(proposed, stack, report)
     if proposed.seeds:
         from trizone.loading.seeding import load_seed
 
-        load_seed(client_for(arguments).router, proposed.seeds, print_progress_to_stderr)
+        load_seed(router, proposed.seeds, print_progress_to_stderr)
     if arguments.json:
         print(json.dumps(asdict(stack), indent=2))
     elif arguments.env:
@@ -66,7 +65,7 @@ def deploy(arguments: argparse.Namespace) -> None:
 
 def plan(arguments: argparse.Namespace) -> None:
     """Show what a template changes, and fail if deploying it would."""
-    with _client(arguments, warn).planned(source_of(arguments)) as proposed:
+    with StackClient(_router(arguments), warn).planned(source_of(arguments)) as proposed:
         if arguments.json:
             shown = {name: asdict(proposed)[name] for name in ("name", "changes", "skipped", "warnings")}
             print(json.dumps(shown | {"changed": not proposed.is_empty}, indent=2))
@@ -85,7 +84,7 @@ def list_stacks(arguments: argparse.Namespace) -> None:
             "reason": each.get("StackStatusReason", ""),
             "outputs": {output["OutputKey"]: output["OutputValue"] for output in each.get("Outputs") or ()},
         }
-        for each in _client(arguments, say).listed()
+        for each in StackClient(_router(arguments), say).listed()
     ]
     if arguments.json:
         print(json.dumps(stacks, indent=2))
@@ -96,9 +95,9 @@ def list_stacks(arguments: argparse.Namespace) -> None:
 
 def delete(arguments: argparse.Namespace) -> None:
     """Delete a stack. As on AWS, a missing stack is no error."""
-    client, name = _client(arguments, say), arguments.stack_name or arguments.name or ""
+    client, name = StackClient(_router(arguments), say), arguments.stack_name or arguments.name or ""
     with _advice():
-        existed = client.delete(name, delete_items=arguments.delete_items, confirm=_confirm)
+        existed = client.delete(name, delete_items=arguments.delete_items, confirm=confirm_loss)
     say(f"The stack {name} is deleted." if existed else f"There is no stack {name}.")
 
 
@@ -196,25 +195,18 @@ def _details(change: PlannedChange) -> str:
     return "; ".join(filter(None, notes))
 
 
-def _confirm(loss: str, advice: str = _DELETE_ADVICE) -> None:
-    if not can_ask():
-        raise CommandError(f"{loss} {advice}", code=1)
-    if not is_confirmed(loss):
-        raise CommandError("Nothing was changed.", code=1)
-
-
 @contextmanager
 def _advice() -> Iterator[None]:
     try:
         yield
     except ItemsAtRiskError as error:
-        raise CommandError(f"{error} {_DELETE_ADVICE}", code=1) from None
+        raise CommandError(f"{error} {DELETE_ADVICE}", code=1) from None
     except KeyboardInterrupt:
         warn("The cluster finishes what it has begun; run the command again to see the result.")
         raise
 
 
-def _client(arguments: argparse.Namespace, report: Callable[[str], None]) -> StackClient:
-    router = client_for(arguments).router
+def _router(arguments: argparse.Namespace) -> RouterClient:
+    router = client_of_first_region(arguments).router
     router.probe()
-    return StackClient(router, report)
+    return router

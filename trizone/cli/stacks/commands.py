@@ -25,14 +25,14 @@ def define_stack(stack: Parser) -> None:
         add_template_options(each, adopts=True)
         each.add_argument("--seed", action="store_true", help="also load the seeds that serverless.yml names")
     which = delete.add_mutually_exclusive_group(required=True)
-    which.add_argument("stack_name", nargs="?", metavar="NAME")
-    which.add_argument("--name", help="the same as NAME")
+    which.add_argument("stack_name", nargs="?", metavar="NAME", help="the stack's name")
+    which.add_argument("--name", help="name the stack with an option instead of NAME")
     for each in (deploy, delete):
         each.add_argument("--delete-items", action="store_true", help="do not ask before deleting a table with items")
     formats = deploy.add_mutually_exclusive_group()
     formats.add_argument("--env", action="store_true", help="print table names and outputs as variables for a shell")
     for options in (formats, plan, list_):
-        options.add_argument("--json", action="store_true", help="print JSON")
+        options.add_argument("--json", action="store_true", help="print the result as JSON")
     for each in (deploy, plan, list_, delete):
         add_target(each, url=parse_endpoint if each is list_ else None)
 
@@ -46,12 +46,19 @@ def _run(arguments: argparse.Namespace) -> None:
 
 def add_template_options(command: argparse.ArgumentParser, *, adopts: bool = False) -> None:
     """Add the options that apply to the template in the argument `stack`. `adopts` adds --adopt-tables."""
-    add = command.add_argument_group("the template").add_argument
-    add("--name", help="of the stack (from the template, or else its file's name)")
-    add("--parameter", type=_parameter, action="append", default=[], metavar="KEY=VALUE", help="may be repeated")
-    add("--stage", help="of a Serverless service (its own, or dev)")
-    add("--cdk-stack", metavar="ID", help="which of several stacks in cdk.out")
-    add("--sam-env", metavar="NAME", help="apply this environment of samconfig.toml, such as default")
+    add = command.add_argument_group("template options").add_argument
+    add("--name", help="use this name for the stack (default: the name in the template, or its file's name)")
+    add(
+        "--parameter",
+        type=_parameter,
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="set a parameter of the template (default: the template's own values)",
+    )
+    add("--stage", help="use this stage of a Serverless service (default: its own, or dev)")
+    add("--cdk-stack", metavar="ID", help="take this stack from cdk.out (default: the only one)")
+    add("--sam-env", metavar="NAME", help="apply this environment of samconfig.toml, such as default (default: none)")
     command.set_defaults(adopt_tables=False)
     if adopts:
         add("--adopt-tables", action="store_true", help="take existing tables of the template's names into the stack")

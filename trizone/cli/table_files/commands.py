@@ -18,9 +18,11 @@ from trizone.local.terminal import counted, printable
 def add_file_commands(table: Parser) -> None:
     """Add `export` and `import` to `trizone table`."""
     export = table.add_subcommand("export", "write a table's items, schema, tags and time to live to a folder", _export)
-    export.add_argument("name", metavar="NAME", help="the table")
-    export.add_argument("folder", type=Path, metavar="FOLDER", help="it gets the layout of a DynamoDB export")
-    export.add_argument("--format", choices=("json", "ion"), default="json", help="of the data files (json)")
+    export.add_argument("name", metavar="NAME", help="the table's name")
+    export.add_argument(
+        "folder", type=Path, metavar="FOLDER", help="the folder to write, in the layout of a DynamoDB export"
+    )
+    export.add_argument("--format", choices=("json", "ion"), default="json", help="write the data files in this format")
     add_target(export, url=parse_endpoint)
 
     load = table.add_subcommand(

@@ -21,26 +21,45 @@ REMOTE_READ_UNITS = 100
 def add_copy_command(table: Parser) -> None:
     """Add `copy` to `trizone table`."""
     copy = table.add_subcommand("copy", "copy tables with their schemas from another DynamoDB endpoint", _copy)
-    copy.add_argument("tables", nargs="*", metavar="TABLE", help="the source's tables, by name or ARN (all)")
-    copy.add_argument("--from", dest="source", type=_source, required=True, metavar="URL", help="it is only read")
-    copy.add_argument("--from-region", type=region_name, metavar="REGION", help="(the URL's, AWS_REGION or us-east-1)")
+    copy.add_argument("tables", nargs="*", metavar="TABLE", help="the source's tables, by name or ARN (default: all)")
+    copy.add_argument(
+        "--from",
+        dest="source",
+        type=_source,
+        required=True,
+        metavar="URL",
+        help="read the tables from this endpoint, which is never changed",
+    )
+    copy.add_argument(
+        "--from-region",
+        type=region_name,
+        metavar="REGION",
+        help="read from this region (default: the URL's, AWS_REGION or us-east-1)",
+    )
     signer = copy.add_mutually_exclusive_group()
     signer.add_argument(
-        "--from-key", type=_key, metavar="KEY", help="the access key that an emulator's tables belong to"
+        "--from-key",
+        type=_key,
+        metavar="KEY",
+        help="read the tables that an emulator keeps for this access key (default: AWS_ACCESS_KEY_ID)",
     )
-    signer.add_argument("--from-profile", metavar="NAME", help="or: an AWS profile")
-    signer.add_argument("--aws", action="store_true", help="or: the AWS SDK's credentials, for any URL")
-    copy.add_argument("--name", help="another name for the copy of one table")
+    signer.add_argument("--from-profile", metavar="NAME", help="sign the reads with this AWS profile (default: none)")
+    signer.add_argument("--aws", action="store_true", help="sign the reads with the AWS SDK's credentials, for any URL")
+    copy.add_argument("--name", help="give the copy of a single table this name (default: the source's name)")
     copy.add_argument("--append", action="store_true", help="write to tables that have items; equal keys are replaced")
     copy.add_argument(
         "--read-units",
         type=number_between(0, 10**9),
         metavar="N",
-        help=f"per second; 0: no limit (none for a local URL, else {REMOTE_READ_UNITS})",
+        help="use at most this many read units per second; 0 is no limit "
+        f"(default: 0 if local, else {REMOTE_READ_UNITS})",
     )
     add_destination(copy)
     copy.add_argument(
-        "--checkpoint", type=Path, metavar="FILE", help="where the progress is saved (./trizone-copy-NUMBER.json)"
+        "--checkpoint",
+        type=Path,
+        metavar="FILE",
+        help="save the progress in this file (default: ./trizone-copy-NUMBER.json)",
     )
     copy.add_argument("--restart", action="store_true", help="discard the checkpoint, and start from the first item")
 

@@ -103,33 +103,46 @@ class FaultKind(NamedTuple):
         return (*self.required, *self.optional)
 
     def help_of(self, option: str) -> str:
-        """Return what an option means for this kind."""
-        return self.own_help.get(option) or _OPTION_HELP[option]
+        """Return what an option means for this kind, with its default if it can be left out."""
+        text = self.own_help.get(option) or _OPTION_HELP[option]
+        return text.partition(" (default: ")[0] if option in (*self.required, *self.either) else text
 
 
 _OPTION_HELP: Final[Mapping[str, str]] = {
-    "table": "the table",
-    "index": "the global secondary index",
-    "operation": "only this operation, such as PutItem (default: all on items)",
-    "key": "only this key",
-    "reason": "such as AccountLimit or TableWriteKeyRangeThroughputExceeded",
-    "items": "how many members of each batch, or rows of each page (default: half)",
-    "delay": "how many seconds a reply or batch is held, or a round trip takes",
-    "lag": "how many seconds each write stays hidden",
-    "node": "the storage node, such as us-east-1a-1",
-    "zone": "the zone, such as us-east-1a",
-    "direction": "which messages stop (default: both)",
-    "attempts": "first: spare the SDK's retries (default: all)",
-    "next": "end after this many requests or batches",
+    "table": "affect this table (default: all)",
+    "index": "affect this global secondary index (default: all)",
+    "operation": "affect only this operation, such as PutItem (default: all on items)",
+    "key": "affect only this key (default: all)",
+    "reason": "give this reason, such as AccountLimit or TableWriteKeyRangeThroughputExceeded "
+    "(default: by the billing mode)",
+    "items": "leave this many members of each batch unprocessed, or rows in each page (default: half)",
+    "delay": "delay each reply, batch or round trip by this many seconds",
+    "lag": "hide each write for this many seconds",
+    "node": "affect this storage node, such as us-east-1a-1 (default: all)",
+    "zone": "affect this zone, such as us-east-1a",
+    "direction": "stop the messages in this direction (default: both)",
+    "attempts": "affect all attempts, or spare the SDK's retries (default: all)",
+    "next": "end after this many requests or batches (default: no limit)",
     "seconds": "end after this time",
 }
 
 _TIMED = ("seconds",)
 _REQUESTS = ("table", "operation", "key", "attempts", "next", *_TIMED)
-_STOPS: dict[str, Any] = {"optional": ("node", "table", "index", "key", *_TIMED), "either": ("node", "table")}
+_STOPS: dict[str, Any] = {
+    "optional": ("node", "table", "index", "key", *_TIMED),
+    "either": ("node", "table"),
+    "own_help": {
+        "index": "choose a leader of this global secondary index (default: the table)",
+        "key": "choose the leader of this key's partition (default: the node that leads most partitions)",
+    },
+}
 
 KINDS: Final[Mapping[str, FaultKind]] = {
-    "throttle": FaultKind("throttle requests", (*_REQUESTS, "reason", "index")),
+    "throttle": FaultKind(
+        "throttle requests",
+        (*_REQUESTS, "reason", "index"),
+        own_help={"index": "throttle this global secondary index (default: the table)"},
+    ),
     "unprocessed": FaultKind("leave part of a batch unprocessed", (*_REQUESTS, "items")),
     "short-page": FaultKind("end pages early, with a key to continue from", (*_REQUESTS, "items")),
     "empty-page": FaultKind("put a page without items, but with a key to continue from, before each page", _REQUESTS),
@@ -144,9 +157,9 @@ KINDS: Final[Mapping[str, FaultKind]] = {
         ("table", "operation", "next", *_TIMED),
         ("delay",),
         own_help={
-            "delay": "how many seconds each status lasts",
-            "table": "the table, which need not exist yet",
-            "operation": "only CreateTable, UpdateTable or DeleteTable (default: all three)",
+            "delay": "keep each status for this many seconds",
+            "table": "affect this table, which need not exist yet (default: all)",
+            "operation": "affect only CreateTable, UpdateTable or DeleteTable (default: all three)",
         },
     ),
     "duplicate-batch": FaultKind("deliver a trigger's batches twice", ("table", "next", *_TIMED)),

@@ -1,4 +1,4 @@
-"""Names that belong to a process until it ends, for systems without abstract sockets and /proc.
+"""Names that belong to a process until it ends, without abstract sockets or /proc.
 
 A claim is a folder that its owner keeps locked, inside a folder that only this user can enter. The kernel unlocks it
 when the owner dies, and the next claim of any name removes it.
@@ -59,6 +59,16 @@ def is_claimed(name: str) -> bool:
         with _locked(folder.parent):
             return _has_owner(folder)
     return False
+
+
+def links_named(name: str) -> list[str]:
+    """Return the targets of the links of this name that living processes have put into their claims' folders."""
+    targets = []
+    with suppress(OSError), _locked(parent := _private_folder()):
+        for folder in filter(_has_owner, parent.iterdir()):
+            with suppress(OSError):
+                targets.append(os.readlink(folder / name))
+    return targets
 
 
 def _has_owner(folder: Path) -> bool:

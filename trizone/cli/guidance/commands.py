@@ -1,0 +1,47 @@
+"""`trizone help` and `trizone completion`, which describe the command line itself."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+from functools import partial, reduce
+from typing import TypeAlias
+
+from trizone.errors import CommandError
+from trizone.local.arguments import Parser
+
+ParserFactory: TypeAlias = Callable[[str | None], Parser]
+"""Builds the command line with one command, or for None with all."""
+
+
+def define_help(build: ParserFactory, command: Parser) -> None:
+    """Define `trizone help`."""
+    command.add_argument("words", nargs="*", metavar="COMMAND", help="a command and its subcommand (default: list all)")
+    command.set_defaults(run=partial(_help, build))
+
+
+def define_completion(build: ParserFactory, command: Parser) -> None:
+    """Define `trizone completion`."""
+    command.add_argument("shell", choices=("bash", "zsh", "fish"), help="the shell that loads the script")
+    command.set_defaults(run=partial(_completion, build))
+
+
+def _help(build: ParserFactory, arguments: argparse.Namespace) -> None:
+    top = build(arguments.words[0] if arguments.words else "--help")
+    reduce(Parser.command, arguments.words, top).print_help()
+
+
+def _completion(build: ParserFactory, arguments: argparse.Namespace) -> None:
+    """Print a script that knows all commands, so that the Tab key starts no Python."""
+    try:
+        import shtab
+    except ImportError:
+        raise CommandError(
+            "Completion needs the extra trizone[completion]: run pip install shtab in Trizone's environment."
+        ) from None
+    top = build(None)
+    paths = {"DIR": shtab.DIRECTORY} | dict.fromkeys(("FILE", "FOLDER", "SOURCE", "PROGRAM"), shtab.FILE)
+    for action in (action for command in top.walk() for action in command._actions):
+        if action.metavar in paths:
+            vars(action)["complete"] = paths[action.metavar]
+    print(shtab.complete(top, arguments.shell))

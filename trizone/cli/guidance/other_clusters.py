@@ -1,0 +1,52 @@
+"""Names the clusters that do run, for a command that found none. It reads records, and connects to nothing."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+from contextlib import suppress
+
+from trizone.client.target import Endpoint, parse_endpoint
+from trizone.errors import NoClusterError, NoRouterError
+from trizone.local.ports import ALL_ADDRESSES, HOST
+from trizone.local.terminal import counted
+
+_VARIABLES = ("AWS_ENDPOINT_URL_DYNAMODB", "AWS_ENDPOINT_URL")
+_THIS_MACHINE = (HOST, ALL_ADDRESSES, "localhost", "::1")
+
+
+def advice_after(error: BaseException | None, arguments: argparse.Namespace) -> str:
+    """Return `other_cluster` if the error, or one that it replaced, says that the command's cluster is missing."""
+    if error is None or "endpoint" not in arguments:
+        return ""
+    named = arguments.url or arguments.endpoint
+    port = named.port if named else arguments.port
+    if isinstance(error, NoClusterError) or (port and isinstance(error, NoRouterError)):
+        return other_cluster(port)
+    return advice_after(error.__context__, arguments)
+
+
+def other_cluster(tried_port: int | None = None) -> str:
+    """Return a space and a sentence with the option for a local cluster, or "". The SDKs' endpoint comes first."""
+    from trizone.local.discovery import running_clusters  # other errors need no asyncio
+
+    clusters = [each for each in running_clusters() if each.port != tried_port]
+    if (found := _sdk_endpoint()) and found[1].port != tried_port:
+        variable, endpoint = found
+        if not (clusters := [each for each in clusters if each.port == endpoint.port]):
+            return f" {variable} names a server on this machine; use it with --endpoint {shlex.quote(str(endpoint))}."
+    if not clusters:
+        return ""
+    (port, host, data), *others = clusters
+    option = f"--port {port}" if host in _THIS_MACHINE else f"--data {shlex.quote(data)}"
+    more = f", besides {counted(len(others), 'other')}" if others else ""
+    return f" A cluster runs in {data}{more}; use it with {option}."
+
+
+def _sdk_endpoint() -> tuple[str, Endpoint] | None:
+    for variable in _VARIABLES:
+        with suppress(argparse.ArgumentTypeError):
+            endpoint = parse_endpoint(os.environ.get(variable, ""))
+            return (variable, endpoint) if endpoint.host in _THIS_MACHINE else None
+    return None

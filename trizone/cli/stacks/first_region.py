@@ -1,0 +1,27 @@
+"""Chooses a region for the commands that need one, in the data directory of `trizone up --regions`."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+import sys
+from pathlib import Path
+
+from trizone.client import connect
+from trizone.client.cluster_client import ClusterClient
+from trizone.client.target import locate
+from trizone.local.data_directory import REGIONS_FILE, known_replicators
+from trizone.local.terminal import printable
+
+
+def client_of_first_region(arguments: argparse.Namespace) -> ClusterClient:
+    """Return a client of the named cluster. Among several regions it takes the first, even if that one is down."""
+    target = locate(arguments)
+    if isinstance(target, Path) and os.path.exists(target / REGIONS_FILE):
+        match list(known_replicators(target)):
+            case [first, second, *_]:
+                other = shlex.quote(str(target / second))
+                print(printable(f"Using the first region, {first}; --data {other} chooses another."), file=sys.stderr)
+                target /= first
+    return connect(target)

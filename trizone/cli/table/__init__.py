@@ -1,0 +1,1 @@
+"""`trizone table`. Start reading at `commands.py`."""

@@ -1,0 +1,64 @@
+"""The options of `trizone table`. Only the chosen action is imported, from the module of its feature."""
+
+from __future__ import annotations
+
+import argparse
+
+from trizone.cli.backfill.commands import add_backfill_commands
+from trizone.cli.status import define_tables
+from trizone.cli.table_files.commands import add_file_commands
+from trizone.cli.table_loading.commands import add_copy_command
+from trizone.client.target import add_target, parse_endpoint
+from trizone.local.arguments import Parser
+
+
+def define_table(table: Parser) -> None:
+    """Define `trizone table`."""
+    define_tables(table.add_subcommand("list", "list tables with their keys, sizes and indexes", None))
+    describe = table.add_subcommand("describe", "show a table's keys, settings and indexes", _describe)
+    delete = table.add_subcommand("delete", "delete a table, after a question if it has items", _delete)
+    delete.add_argument("--delete-items", action="store_true", help="do not ask before deleting a table with items")
+    for each in (describe, delete):
+        each.add_argument("table", metavar="NAME", help="the table's name")
+        each.add_argument("--json", action="store_true", help="print the result as JSON")
+        add_target(each)
+
+    add_file_commands(table)
+    add_copy_command(table)
+    add_backfill_commands(table)
+
+    throttle = table.add_subcommand("throttle", "turn throughput limits on or off for one table", _throttle)
+    throttle.add_argument("table", metavar="NAME", help="the table's name")
+    throttle.add_argument(
+        "mode", choices=("on", "off", "default"), help="the table's new mode; with default, it follows the cluster's"
+    )
+    add_target(throttle)
+
+    hot = table.add_subcommand("hot", "show the most used and most throttled keys of a table and its indexes", _hot)
+    hot.add_argument("table", metavar="NAME", help="the table's name")
+    hot.add_argument("--json", action="store_true", help="print the result as JSON")
+    add_target(hot, url=parse_endpoint)
+
+
+def _describe(arguments: argparse.Namespace) -> None:
+    from trizone.cli.table.actions import describe_table
+
+    describe_table(arguments)
+
+
+def _delete(arguments: argparse.Namespace) -> None:
+    from trizone.cli.table.actions import delete_table
+
+    delete_table(arguments)
+
+
+def _throttle(arguments: argparse.Namespace) -> None:
+    from trizone.cli.throttling import throttle_table
+
+    throttle_table(arguments)
+
+
+def _hot(arguments: argparse.Namespace) -> None:
+    from trizone.cli.throttling import show_hot_keys
+
+    show_hot_keys(arguments)
