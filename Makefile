@@ -1,7 +1,7 @@
 # A menu. What a line does stands in tools/, so that it can be read, tested and run without make.
 # ARGS goes to the command behind the target:  make up ARGS="--port 9000 --nodes-per-zone 2"   make unit ARGS="-k number"
 .DEFAULT_GOAL := help
-.PHONY: help up test test-full soak lint types unit property integration conformance fuzz parity test-clients test-compose simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated clean
+.PHONY: help up test test-full soak lint types unit property integration conformance fuzz parity test-clients test-compose simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated docs clean
 
 INSTALLED_FROM := pyproject.toml constraints.txt trizone/dynamo/_item_scan.c
 READY_TO_RUN := .venv/.ready-to-run
@@ -78,10 +78,14 @@ bench: $(READY_TO_DEVELOP)         ## requests per second, latency and CPU per r
 proto: $(READY_TO_DEVELOP)         ## generate trizone/cluster/wire/ from proto/
 	tools/proto
 
-generated: $(READY_TO_DEVELOP)     ## the tables of settings and strict rules, and deploy/kubernetes/monitoring.yaml, from their sources
+generated: $(READY_TO_DEVELOP)     ## the tables of commands, settings and strict rules, and deploy/kubernetes/monitoring.yaml, from their sources
+	.venv/bin/python tools/command_table.py
 	.venv/bin/python tools/configuration.py
 	.venv/bin/python tools/strict_rules.py
 	.venv/bin/python tools/kubernetes_rules.py
+
+docs: $(READY_TO_DEVELOP)          ## build the manual as a site in build/site; ARGS=serve shows it, with search
+	.venv/bin/mkdocs $(or $(ARGS),build)
 
 clean:                             ## remove what the tools made; keeps data
 	tools/clean

@@ -21,7 +21,7 @@ PUBLIC_SECTION = re.compile(r"(?:Raft|RFC \d+),? \(?§")
 NUMBERED = re.compile(r"\b(?:cases?|issues?) #?\d+", re.IGNORECASE)
 MATCH_ARM = re.compile(r"^ +case \d.*:$", re.MULTILINE)
 
-WITH_BAD_EXAMPLES = ("tests/tidy/test_docs.py", "tests/tidy/test_references.py")
+WITH_BAD_EXAMPLES = ("tests/tidy/test_docs.py", "tests/tidy/test_references.py", "tests/tidy/test_site.py")
 
 
 def _outside_references(path: str, text: str) -> list[str]:
