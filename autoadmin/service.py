@@ -26,6 +26,7 @@ from trizone.autoadmin.consensus.gathering import Gathering
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.consensus.peers import METHOD as MEMBER_METHOD
 from trizone.autoadmin.consensus.state import StateStore
+from trizone.autoadmin.events import EventLog
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.foreign_peers import ForeignPeers
 from trizone.autoadmin.jobs import with_current_jobs
@@ -101,7 +102,8 @@ class AutoAdmin:
         self._periodic: list[Make] = [lambda catalog: with_current_jobs(catalog, self._control.view, clock.wall())]
         self.splits = SplitControl(self._control, self._records, self.admission, settings, clock)
         self._periodic += [*capacity_tasks(self.admission, settings, clock), *self.splits.tasks, *self.archive.tasks]
-        self._periodic.append(self._tables.drop_remains)
+        self._events = EventLog()
+        self._periodic += [self._tables.drop_remains, lambda _: self._record_events(clock.wall())]
         self._users = Users(self._control, self._adoption)
         self._rows = RowRelay(self._control, self._adoption, transport, clock)
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
@@ -206,11 +208,16 @@ class AutoAdmin:
         if self._server is not None:
             await self._server.stop()
 
+    def _record_events(self, wall: float) -> None:
+        names = {id_: node.name for id_, node in self.topology.nodes.items()}
+        self._events.observe(names, self.topology.partitions, self._control.view, self._control.now(), wall)
+
     # --- leadership ---
 
     def _role_changed(self) -> None:
         if not self._control.serving:
             self._adoption.forget()
+            self._events.forget_view()
             for stream in list(self._streams):
                 stream.close()
 
@@ -311,4 +318,5 @@ class AutoAdmin:
             loads=self.splits.loads(),
             key_problem=self.keys.problem,
             node_failures=self.node_witness.failures,
+            events=self._events.events,
         ).SerializeToString()

@@ -161,6 +161,8 @@ class Status:
     """A sentence for each stored policy with a Deny that Trizone cannot evaluate."""
     unmatched_denies: tuple[str, ...] = ()
     """A sentence for each stored policy with a Deny whose action, resource or principal never matches."""
+    events: tuple[tuple[float, str], ...] = ()
+    """The Unix time and the text of the latest failures and elections."""
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -195,6 +197,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         problems=tuple(_problems(reports.values(), members.values(), silent)),
         unevaluable_denies=(*survey.unevaluable_denies, *denies),
         unmatched_denies=tuple(sorted(set(survey.unmatched_denies))),
+        events=tuple((each.time, each.text) for member in members.values() for each in member.events),
     )
 
 

@@ -112,6 +112,7 @@ def _member_only(reply: admin_pb2.StatusReply) -> bytes:
         archive=reply.archive,
         key_problem=reply.key_problem,
         node_failures=reply.node_failures,
+        events=reply.events,
     ).SerializeToString()
 
 
