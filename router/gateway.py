@@ -65,8 +65,8 @@ class FaultInjector(Protocol):
 
     active: bool
 
-    def wrap(self, operation: Operation, drop_reply: Callable[[], None], is_retry: bool) -> Planner:
-        """Return a planner that applies the active faults to one request. `drop_reply` suppresses its response."""
+    def wrap(self, operation: Operation, target: RequestHandler, is_retry: bool) -> Planner:
+        """Return a planner that applies the active faults to one request."""
         ...
 
     def wrap_internal(self, operation: Operation) -> Planner:
@@ -104,7 +104,11 @@ class Gateway:
         self.guard = guard
         self.observer: Observer = observer or Unobserved()
         self._faults = faults
-        self._admin_routes = (*admin_routes, AdminRoute(request_feed.PATH, self._serve_feed, is_prefix=True))
+        self._admin_routes = (
+            *admin_routes,
+            AdminRoute(usage_feed.PATH, self._serve_usage, is_prefix=True),  # first, since the next path is its prefix
+            AdminRoute(request_feed.PATH, self._serve_feed, is_prefix=True, action=request_feed.WATCH_ACTION),
+        )
         self._amend_plain = amend_plain or (lambda _, answer: answer)
         # What the landing page and the health check say about the cluster.
         self._about = (settings.console_url, settings.cluster_id, settings.strict) if settings else ("", "", False)
@@ -113,7 +117,8 @@ class Gateway:
         self._timeout_s = min(settings.retry_seconds, REQUEST_TIMEOUT_MAX_S) if settings else REQUEST_TIMEOUT_MAX_S
         self._id_prefix = _base32(context.random.bytes(16)).ljust(REQUEST_ID_LENGTH - len(str(FIRST_NUMBER)), "0")
         # The feeds of recent requests and of their usage. They are filled only while somebody polls them (`watched`).
-        self.feed = request_feed.RequestFeed(self._id_prefix, self.clock)
+        captures_values = bool(settings and settings.capture_values)
+        self.feed = request_feed.RequestFeed(self._id_prefix, self.clock, captures_values=captures_values)
         self.usage = usage_feed.UsageFeed(self._id_prefix, self.clock)
         self._unsupported = UnsupportedOperations()
         self._numbers = count(FIRST_NUMBER)  # of request ids
@@ -140,10 +145,10 @@ class Gateway:
             handler.body = body = handler.protocol.decode(received, operation.shape)
             operation.shape.validate(body)
             handler.context = self._context_of(received, operation, account, caller)
-            if self.usage.watched and operation.spec.members is not None:
-                handler.context.executor = CallTap(self.executor)  # observes the calls, for the usage feed
+            if (self.feed.watched or self.usage.watched) and operation.spec.members is not None:
+                handler.context.executor = CallTap(self.executor)  # observes the calls, for the feeds
             if (faults := self._faults) is not None and faults.active:
-                handler.plan = faults.wrap(operation, handler.drop_reply, may_be_retry(received.headers))
+                handler.plan = faults.wrap(operation, handler, may_be_retry(received.headers))
             else:
                 handler.plan = operation.spec.plan
             self._run(handler.make_plan(), handler)
@@ -230,10 +235,14 @@ class Gateway:
         self.executor.clients.pop(received.request_id, None)
         respond(answer)
 
-    async def _serve_feed(self, request: HttpRequest) -> bytes:
-        """Return the JSON for a poll of the request feed or the usage feed."""
-        feed = self.usage if request.target.startswith(usage_feed.PATH.encode()) else self.feed
-        return msgspec.json.encode(feed.poll(request.target))
+    async def _serve_usage(self, received: HttpRequest) -> bytes:
+        return msgspec.json.encode(self.usage.poll(received.target))
+
+    async def _serve_feed(self, received: HttpRequest) -> bytes:
+        """Return the JSON for a poll of the request feed, without the data that its sender may not read."""
+        request = Request(received.method, received.target, received.headers, received.body)
+        may_read = self.guard.table_filter(request, received.address, received.secure) if self.guard else None
+        return msgspec.json.encode(self.feed.poll(received.target, may_read))
 
     # --- the stages, in order ---
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
 from trizone.cluster.monitoring.histogram import Histogram
+from trizone.cluster.monitoring.traffic import ERROR_KINDS, Counts
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.api import Operation
 from trizone.router.catalog import table_name
@@ -66,6 +67,15 @@ class RequestMetrics:
 
     def _is_on_items(self, operation: str) -> bool:
         return operation in self._operations and self._operations[operation].spec.members is not None
+
+    def item_totals(self) -> Counts:
+        """Return the errors and latencies of all reads and writes of items so far."""
+        buckets = {name: each.buckets for name, each in self._latencies.items() if self._is_on_items(name)}
+        errors = [0] * len(ERROR_KINDS)
+        for (name, status, error), count in self._answers.items():
+            if error and name in buckets:
+                errors[0 if status >= 500 else 1 if error in (*_THROTTLES, "RequestLimitExceeded") else 2] += count
+        return [*errors, *map(sum, zip(Histogram().buckets, *buckets.values(), strict=True))]
 
     def collect(self) -> Iterable[Metric]:
         """The metric families."""

@@ -21,8 +21,8 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_doubt, internal
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.permissions import Arns
-from trizone.router.admin.call_tap import record_usage
-from trizone.router.admin.request_records import shortened, tables_of
+from trizone.router.admin.call_tap import record_usage, tapped_parts
+from trizone.router.admin.request_records import attempt_of, shortened, tables_of
 from trizone.router.api import ApiProtocol, Operation, Planner
 from trizone.router.context import RequestContext
 from trizone.router.http.messages import NO_REPLY, HttpRequest, HttpResponse, Respond, with_reason
@@ -72,8 +72,8 @@ class RequestHandler:
     """The state of one request. Until its body is valid, `context` is the gateway's shared `base_context`."""
 
     __slots__ = (
-        "_gateway", "_received", "_respond", "_started_at", "body", "context", "name", "node_ms", "operation", "plan",
-        "protocol", "replans", "reply", "request_id",
+        "_gateway", "_received", "_respond", "_started_at", "body", "context", "faults", "name", "node_ms",
+        "operation", "plan", "protocol", "replans", "reply", "request_id",
     )  # fmt: skip
 
     operation: Operation
@@ -91,6 +91,7 @@ class RequestHandler:
         self.protocol: ApiProtocol = FALLBACK_PROTOCOL
         self.body: dict[str, Any] = _NO_BODY
         self.replans = 0  # how often the plan turned out to be stale
+        self.faults: tuple[str, ...] = ()  # the kinds of the injected faults that have hit it
         self.node_ms = 0  # the time that the replying storage node says it spent on a `Single`
 
     def make_plan(self) -> Plan:
@@ -197,17 +198,24 @@ class RequestHandler:
         self._respond(answer)
 
     def _add_to_feed(self, answer: HttpResponse, error: str, message: str, seconds: float) -> None:
+        feed, operation = self._gateway.feed, self.operation if self._is_valid() else None
+        parts = (
+            tapped_parts(operation, self.body, self.context, error, values=feed.captures_values) if operation else ()
+        )
         record = request_feed.RequestRecord(
             time=self._gateway.clock.wall(),
             operation=self.name,
-            table=tables_of(self.operation if self._is_valid() else None, self.body),
+            table=tables_of(operation, self.body),
             status=answer.status,
             error=error,
             message=shortened(message),
             milliseconds=round(seconds * 1000, 3),
             request_id=self.request_id,
+            attempt=attempt_of(self._received.headers),
+            faults=self.faults,
+            parts=parts,
         )
-        self._gateway.feed.add(record)
+        feed.add(record, record.weight)
 
 
 class InternalRequestHandler(RequestHandler):

@@ -14,6 +14,7 @@ from trizone.cluster.archive.keys import Unlock, unlock_with
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.clients.commands import AdminConnection
 from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.monitoring import traffic
 from trizone.cluster.net.advertise import advertised
 from trizone.cluster.net.listener import Listener, bind
 from trizone.cluster.net.transport import Transport
@@ -36,6 +37,7 @@ from trizone.router.admin.dax_route import cache_user, dax_route
 from trizone.router.admin.hot_keys import HotKeyReader
 from trizone.router.admin.policy_watch import watch_policies
 from trizone.router.admin.reachability import Reachability
+from trizone.router.admin.routes import AdminRoute
 from trizone.router.admin.status_page import status_routes
 from trizone.router.admin.trigger_route import trigger_route
 from trizone.router.api import Api, operations_by_name
@@ -69,6 +71,7 @@ _ON_FIRST_USE = (
     "trizone.router.triggers.invoke",
     "trizone.router.triggers.runner",
     "trizone.router.admin.table_accesses",
+    "trizone.router.admin.request_parts",
     "trizone.router.admin.dax_service",
 )
 
@@ -112,6 +115,7 @@ class Router:
         if not lazy:
             _ = (*operations.values(), *WORKERS.values(), *map(import_module, _ON_FIRST_USE))
         self.requests = RequestMetrics(operations)
+        self._traffic = traffic.TrafficHistory(f"{settings.name} {clock.wall()}", self.requests.item_totals)
         metrics = advertised(metrics_address) or metrics_address
         self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics, pid=os.getpid())
         self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)
@@ -160,7 +164,7 @@ class Router:
             guard=self.guard,
             observer=self.requests,
             faults=self.faults,
-            admin_routes=(*routes, dax_route(context, self.guard)),
+            admin_routes=(*routes, dax_route(context, self.guard), AdminRoute(traffic.PATH, self._traffic.serve)),
             amend_plain=partial(health_answer, keeps_root=keeps_root) if image_start or not keeps_root else None,
         )
         self.abandon = self._gateway.abandon
@@ -259,6 +263,7 @@ class Router:
         if shared and (archive := self._storage.archive) is not None:
             check = partial(catalog.archive.check_shared, archive, f"router {settings.name}", self._random)
             tasks.restarting("archive_check", check)
+        tasks.restarting("traffic_history", self._traffic.run)
         tasks.restarting("policy_watch", partial(watch_policies, catalog, self._file_users, settings))
         if self._https is not None:
             tasks.restarting("https_certificate", partial(_refresh, self._https))

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
+from itertools import product
 from typing import Any
 
 from trizone.cluster.catalog.topology import Topology
@@ -35,6 +36,7 @@ from trizone.router.tables.attachments import attachments_of, stream_label, stre
 RESOURCE_STATEMENTS_MAX = 4_096
 CACHED_ALLOWS_MAX = 4_096
 """The size at which a user's cache of allowed requests, `Account.cached_allows`, is cleared."""
+_READ_ACTIONS = tuple(f"dynamodb:{name}" for name in ("Scan", "Query", "GetItem", "BatchGetItem", "PartiQLSelect"))
 _STREAM_ACTIONS = frozenset(
     f"dynamodb:{name}" for name in ("DescribeStream", "GetRecords", "GetShardIterator", "ListStreams")
 )
@@ -105,6 +107,28 @@ def check_identity(account: Account, access: AccessRequest, metadata: ConditionC
     """Check one permission against the user's policies alone, for a resource that has none. Raises ApiError."""
     if not account.admin:
         _check(account, access, None, metadata, region, final=True)
+
+
+def may_read_whole(account: Account, table: Table, metadata: ConditionContext, region: str) -> bool:
+    """Return whether the user may scan the table, and no Deny keeps any item, attribute or index from them.
+
+    There is no request to evaluate conditions such as dynamodb:LeadingKeys with, so they count against the user.
+    """
+    arns, is_allowed = Arns(region, account.account_id), False
+    for action, index in product(_READ_ACTIONS, ("", *(each.name for each in table.indexes))):
+        access = AccessRequest(action, arns.index(table.name, index), table.name)
+        for each in (*account.applicable(action, access.resource)[0], *_table_statements(account, access, table)):
+            keys, tags = condition_keys([each]), tag_context(RESOURCE_TAG, _tags_of(access, table).items())
+            needs_request = any(key.startswith("dynamodb:") for key in keys)
+            if (
+                each.deny
+                if needs_request
+                else each.holds({**account.context, **metadata.context(region, keys), **tags})
+            ):
+                if each.deny:
+                    return False
+                is_allowed |= (action, index) == ("dynamodb:Scan", "")
+    return is_allowed
 
 
 def is_cached(account: Account, operation: Operation, body: dict[str, Any], topology: Topology) -> bool:

@@ -21,6 +21,7 @@ from trizone.router.access.authorization import (
     check_access,
     check_identity,
     is_cached,
+    may_read_whole,
     needs_reading,
 )
 from trizone.router.access.credentials import Credentials
@@ -150,6 +151,20 @@ class Guard:
             self.check_any(caller, [AccessRequest(or_action, "*")])
         else:
             self.check_admin(caller)
+
+    def table_filter(self, request: Request, address: str, secure: bool) -> Callable[[int], bool] | None:
+        """Return a test of whether the sender may read all of the table with an id; None if that always holds."""
+        if not self._is_enforcing:
+            return None
+        _, account, metadata = self.authenticate(request, address, secure)
+        assert account is not None
+
+        @cache
+        def may_read(table_id: int) -> bool:
+            table = self._topology().table(table_id)
+            return bool(table and table.name and may_read_whole(account, table, metadata, self._region))
+
+        return None if account.admin else may_read
 
     def check_admin(self, caller: Principal) -> None:
         """Check that the caller is an admin. Raises ApiError."""

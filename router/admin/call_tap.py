@@ -1,4 +1,4 @@
-"""The tap through which the feed of `trizone design advise` sees a request's calls to storage nodes."""
+"""The tap through which the feeds of requests and of their usage see a request's calls to storage nodes."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.cost import read_size
+from trizone.cluster.monitoring.request_feed import RequestPart
 from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.monitoring.usage_feed import UsageFeed, UsageRecord
 from trizone.cluster.requests.call import Call
@@ -88,3 +89,19 @@ def record_usage(
         _failures.add(context.clock.boottime(), lambda: {"request_id": context.request_id})
         accesses = []
     feed.record(UsageRecord(context.clock.wall(), [each for _, each in accesses]), [table for table, _ in accesses])
+
+
+def tapped_parts(
+    operation: Operation, body: dict[str, Any], context: RequestContext, error: str, *, values: bool
+) -> tuple[RequestPart, ...]:
+    """Describe an answered request for the request feed, if its calls were tapped. It never raises."""
+    if not isinstance(tap := context.executor, CallTap):
+        return ()
+    from trizone.router.admin.request_parts import parts_of_request
+    from trizone.router.admin.table_accesses import accesses_of
+
+    try:
+        accesses = accesses_of(operation, body, tap.replies, tap.topology, has_failed=bool(error), with_keys=False)
+        return tuple(parts_of_request(operation, body, (each for _, each in accesses), tap.topology, values=values))
+    except Exception:  # The request is malformed. The exception may quote a value, so it is not logged.
+        return ()

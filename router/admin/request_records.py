@@ -1,7 +1,9 @@
-"""What `trizone requests` shows of a request's body."""
+"""What `trizone requests` shows of a request's body and headers."""
 
 from __future__ import annotations
 
+import re
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final
 
@@ -9,6 +11,7 @@ from trizone.router.access.permissions import Arns
 from trizone.router.api import Operation
 
 TEXT_MAX: Final = 300
+_ATTEMPT: Final = re.compile(rb"attempt=([0-9]{1,6})")
 
 
 def tables_of(operation: Operation | None, body: dict[str, Any]) -> str:
@@ -21,6 +24,12 @@ def tables_of(operation: Operation | None, body: dict[str, Any]) -> str:
         for ask in operation.permissions(body, Arns("", "")) if operation else ():
             names[ask.table] = None
     return shortened(",".join(filter(None, names)))
+
+
+def attempt_of(headers: Mapping[bytes, bytes]) -> int:
+    """Return the number that an SDK has given this attempt, or 0."""
+    found = _ATTEMPT.search(headers.get(b"amz-sdk-request", b""))
+    return int(found[1]) if found else 0
 
 
 def shortened(text: str) -> str:

@@ -1,11 +1,15 @@
-"""The shape of a Query, a Scan or an update: its expressions without their values. Pure."""
+"""Writes a request's expressions as text. Without their values, that is the request's shape. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any, Final, NamedTuple
 
+from msgspec.structs import astuple
+
 from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import KeySchema
 from trizone.dynamo.values import AttributeValue
@@ -14,13 +18,22 @@ from trizone.router.partiql.parse import parse
 from trizone.router.partiql.planning import parts_of, plan_select
 from trizone.router.partiql.statements import Select
 
-_FUNCTIONS: Final[dict[type, str]] = {
-    tree.Size: "size",
-    tree.AttributeExists: "attribute_exists",
-    tree.AttributeNotExists: "attribute_not_exists",
-    tree.AttributeType: "attribute_type",
-    tree.Contains: "contains",
+_FORMATS: Final[dict[type, str]] = {
+    tree.Between: "{} between {} and {}",
+    tree.BeginsWith: "{} begins_with {}",
+    tree.Size: "size({})",
+    tree.AttributeExists: "attribute_exists({})",
+    tree.AttributeNotExists: "attribute_not_exists({})",
+    tree.AttributeType: "attribute_type({}, {})",
+    tree.Contains: "contains({}, {})",
+    tree.IfNotExists: "if_not_exists({}, {})",
+    tree.ListAppend: "list_append({}, {})",
+    tree.Set: "set {} = {}",
+    tree.Remove: "remove {}",
+    tree.Add: "add {} {}",
+    tree.DeleteFrom: "delete {} {}",
 }
+_SlotText = Callable[[int], str] | None
 
 
 class ReadShape(NamedTuple):
@@ -33,8 +46,7 @@ class ReadShape(NamedTuple):
     @property
     def text(self) -> str:
         """Such as `id = ? and day between ? and ?, filter size(tags) > ?`."""
-        filter_ = f"filter {_text(self.filter)}" if self.filter else ""
-        return ", ".join(filter(None, (_text(self.key_condition) if self.key_condition else "", filter_)))
+        return expressions_text(Compiled(key_condition=self.key_condition, filter=self.filter))
 
     @property
     def has_range(self) -> bool:
@@ -61,6 +73,15 @@ def read_shape(operation: str, body: dict[str, Any], keys: KeySchema) -> ReadSha
     return ReadShape(next(iter(reading.ranges), None), reading.filter, values)
 
 
+def expressions_text(compiled: Compiled, value: _SlotText = None) -> str:
+    """Return all expressions, such as `set n = n + ?, if n < ?`. `value` gives the text of a slot in place of ?."""
+    clauses: list[tuple[str, tree.Node | None]]
+    clauses = [("", compiled.key_condition), *(("", each) for each in compiled.update or ())]
+    clauses += [("filter ", compiled.filter), ("if ", compiled.condition)]
+    clauses += (("" if at else "only ", path) for at, path in enumerate(compiled.projection or ()))
+    return ", ".join(word + _text(node, value) for word, node in clauses if node)
+
+
 def appended(update: tree.Update) -> Iterator[str]:
     """The lists that the update makes longer."""
     for action in update:
@@ -74,29 +95,29 @@ def _is_nested(node: tree.Compare) -> bool:
     return any(isinstance(each, tree.Path) and len(each.steps) > 1 for each in (node.left, node.right))
 
 
-def _text(node: tree.Node, *, is_inner: bool = False) -> str:
-    """Lists of any length look the same, and so do the keys of a map, which are often values."""
+def _text(node: tree.Node, value: _SlotText = None, *, is_inner: bool = False) -> str:
+    """Without `value`, lists of any length look the same, and so do the keys of a map, which are often values."""
+    text = partial(_text, value=value)
     match node:
+        case tree.Value(slot):
+            return value(slot) if value else "?"
         case tree.Path(steps):
-            return str(steps[0]) + "".join("[?]" if isinstance(each, int) else _member(each) for each in steps[1:])
+            return str(steps[0]) + "".join(_step(each, is_exact=bool(value)) for each in steps[1:])
         case tree.And() | tree.Or():
-            parts = dict.fromkeys(_text(each, is_inner=True) for each in parts_of(node, type(node)))
-            text = (" and " if isinstance(node, tree.And) else " or ").join(parts)
-            return f"({text})" if is_inner and len(parts) > 1 else text
+            parts = dict.fromkeys(text(each, is_inner=True) for each in parts_of(node, type(node)))
+            joined = (" and " if isinstance(node, tree.And) else " or ").join(parts)
+            return f"({joined})" if is_inner and len(parts) > 1 else joined
         case tree.Not(condition):
-            return f"not {_text(condition, is_inner=True)}"
-        case tree.Compare(operator, left, right):
-            return f"{_text(left)} {operator} {_text(right)}"
-        case tree.Between(operand, low, high):
-            return f"{_text(operand)} between {_text(low)} and {_text(high)}"
-        case tree.In(operand, _):
-            return f"{_text(operand)} in (?)"
-        case tree.BeginsWith(operand, prefix):
-            return f"{_text(operand)} begins_with {_text(prefix)}"
-    if name := _FUNCTIONS.get(type(node)):
-        return f"{name}({', '.join(_text(getattr(node, field)) for field in node.__struct_fields__)})"
-    return "?"
+            return f"not {text(condition, is_inner=True)}"
+        case tree.Compare(operator, left, right) | tree.Arithmetic(operator, left, right):
+            return f"{text(left)} {operator} {text(right)}"
+        case tree.In(operand, choices):
+            return f"{text(operand)} in ({', '.join(map(text, choices)) if value else '?'})"
+    operands = [text(each) for each in astuple(node) if isinstance(each, tree.Node)]
+    return _FORMATS[type(node)].format(*operands)
 
 
-def _member(name: str) -> str:
-    return ".?" if sum(map(str.isdigit, name)) > 1 else f".{name}"
+def _step(step: str | int, *, is_exact: bool) -> str:
+    if isinstance(step, int):
+        return f"[{step}]" if is_exact else "[?]"
+    return f".{step}" if is_exact or sum(map(str.isdigit, step)) <= 1 else ".?"

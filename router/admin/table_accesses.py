@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from functools import cached_property
 from hashlib import blake2b
 from itertools import islice
 from typing import Any, Final, NamedTuple
@@ -26,6 +27,7 @@ from trizone.dynamo.values import Item, canonical_item, dump, load
 from trizone.router.admin.request_records import shortened
 from trizone.router.admin.request_shapes import appended, read_shape
 from trizone.router.api import Operation
+from trizone.router.items.members import RequestMember
 
 VALUE_LENGTH_MAX: Final = 100
 NAMES_MAX: Final = 4
@@ -42,12 +44,18 @@ class _AnsweredWrite(NamedTuple):
 
 
 def accesses_of(
-    operation: Operation, body: dict[str, Any], replies: Sequence[_Reply], topology: Topology, *, has_failed: bool
+    operation: Operation,
+    body: dict[str, Any],
+    replies: Sequence[_Reply],
+    topology: Topology,
+    *,
+    has_failed: bool,
+    with_keys: bool = True,
 ) -> list[tuple[Table, TableAccess]]:
-    """One for each table. Of several attempts at an item, the last counts."""
+    """One for each table. Of several attempts at an item, the last counts. `with_keys` takes most of the time."""
     if not replies:
         return []
-    request = _Accesses(operation, body)
+    request = _Accesses(operation, body, with_keys=with_keys)
     if pages := [(call, reply) for call, reply in replies if reply.HasField("query")]:
         rows = pages[0][0].table
         if rows.vector is not None:
@@ -96,13 +104,17 @@ def _writes(call: Call, reply: storage_pb2.Reply) -> Iterator[_AnsweredWrite]:
 class _Accesses:
     """Collects those of one request."""
 
-    def __init__(self, operation: Operation, body: dict[str, Any]) -> None:
+    def __init__(self, operation: Operation, body: dict[str, Any], *, with_keys: bool) -> None:
         assert operation.spec.members is not None
         self._name, self._body = operation.name, body
         self._is_transaction = operation.spec.group == "transaction"
-        self._members = operation.spec.members(operation.name, body)
+        self._members_of, self._with_keys = operation.spec.members, with_keys
         self._keys: dict[int, dict[bytes, Item]] = {}
         self.found: dict[int, tuple[Table, TableAccess]] = {}
+
+    @cached_property
+    def _members(self) -> list[RequestMember]:
+        return self._members_of(self._name, self._body)
 
     def add_get(self, table: Table, get: storage_pb2.Get, item: storage_pb2.ItemReply) -> None:
         cost = item_cost(item.size, consistent=get.consistent, transactional=self._is_transaction)
@@ -166,6 +178,8 @@ class _Accesses:
 
     def _key_access(self, table: Table, keys: KeySchema, row: bytes, units: float) -> KeyAccess | None:
         """A call has only the hash, so the key's values come from the request."""
+        if not self._with_keys:
+            return None
         if table.id not in self._keys:
             known = self._keys[table.id] = {}
             for member in (each for each in self._members if each.table == table.name):

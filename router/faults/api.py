@@ -8,7 +8,7 @@ they arrive here in `RouterFaults.apply`.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -36,7 +36,7 @@ from trizone.router.api import Operation, Planner
 from trizone.router.catalog import RouterCatalog
 from trizone.router.faults.events import InjectedEvents
 from trizone.router.faults.indexes import await_indexes
-from trizone.router.faults.injection import FaultyRequest
+from trizone.router.faults.injection import FaultTarget, FaultyRequest
 from trizone.router.faults.leaders import find_leader
 from trizone.router.faults.matching import TABLE_CHANGES
 from trizone.router.faults.shards import split_shards
@@ -92,8 +92,8 @@ class RouterFaults:
         self._catalog.disabled_keys = {each.table: known.get(each.table, now) for each in state.of_kind("key-disabled")}
         self.events.keep_only(self._catalog.find)
 
-    def wrap(self, operation: Operation, drop_reply: Callable[[], None], is_retry: bool) -> Planner:
-        """Return a planner that applies the active faults to one request. `drop_reply` suppresses its response."""
+    def wrap(self, operation: Operation, target: FaultTarget, is_retry: bool) -> Planner:
+        """Return a planner that applies the active faults to one request."""
         state = self._state
         if is_retry:
             faults = {id_: fault for id_, fault in state.faults.items() if fault.attempts != "first"}
@@ -101,7 +101,7 @@ class RouterFaults:
         if self._transitions.active:
             spec = msgspec.structs.replace(operation.spec, plan=partial(self._transitions.plan, operation))
             operation = msgspec.structs.replace(operation, spec=spec)
-        return FaultyRequest(self._agent, state, self.events, operation, drop_reply).plan
+        return FaultyRequest(self._agent, state, self.events, operation, target).plan
 
     def wrap_internal(self, operation: Operation) -> Planner:
         """Return the planner for a stack's request. Like CloudFormation, it waits out the transition that it begins."""

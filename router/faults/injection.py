@@ -11,10 +11,9 @@ end after a number of them.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from functools import partial
 from hashlib import blake2b
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from trizone.cluster.failures import failure_of
 from trizone.cluster.faults.agent import FaultAgent
@@ -45,6 +44,15 @@ COUNT_TIMEOUT_S: Final = 10.0
 _FAILURE_KINDS: Final = ("throttle", "unprocessed", "conflict", "write-conflict", "internal-error", "expired-iterator")
 
 
+class FaultTarget(Protocol):
+    """The gateway's state of a request. `faults` are the kinds that have hit it, for the request feed."""
+
+    faults: tuple[str, ...]
+
+    def drop_reply(self) -> None:
+        """Close the connection instead of sending the response."""
+
+
 class FaultyRequest:
     """One request that arrived while faults were set. It counts as one hit, even if the gateway plans it again."""
 
@@ -54,7 +62,7 @@ class FaultyRequest:
         state: FaultState,
         events: InjectedEvents,
         operation: Operation,
-        drop_reply: Callable[[], None],
+        target: FaultTarget,
     ) -> None:
         self._agent = agent
         self._faults = state.faults
@@ -63,18 +71,20 @@ class FaultyRequest:
         self._are_events_counted = False
         self._iterator_hash = ""  # of a GetRecords request's shard iterator
         self._operation = operation
-        self._drop_reply = drop_reply
+        self._target = target
         self._hits: dict[tuple[str, ...], Fault | None] = {}  # the results of `_take_hit`, by its arguments
 
     def plan(self, body: dict[str, Any], context: RequestContext) -> Plan:
         """Return the operation's own plan if no fault matches, or else one that applies the faults. Raises ApiError."""
         if any(fault.kind == "lose-region" for fault in self._faults.values()):
-            self._drop_reply()
+            self._target.faults += ("lose-region",)
+            self._target.drop_reply()
             raise unavailable("A fault has made the region unreachable")
         plan = self._operation.spec.plan(body, context)  # first, so that an invalid request gets its usual error
         if context.operation == "GetRecords":
             self._iterator_hash = blake2b(body["ShardIterator"].encode(), digest_size=8).hexdigest()
             if self._iterator_hash in self._expired_iterators:
+                self._target.faults += ("expired-iterator",)
                 raise expired_iterator()
         faults = {id_: fault for id_, fault in self._faults.items() if may_affect(fault, self._operation)}
         members = members_of(self._operation, body) if faults else []
@@ -96,7 +106,7 @@ class FaultyRequest:
             await asyncio.sleep(0.0 if isinstance(error, StalePlanError) else delay)  # a new plan brings its own delay
             raise
         if not failure and await self._take_hit("lost-reply"):
-            self._drop_reply()
+            self._target.drop_reply()
         await asyncio.sleep(delay)
         return response
 
@@ -109,6 +119,7 @@ class FaultyRequest:
             except FaultError:
                 counted = []  # the faults have ended with their controller
             self._hits[kinds] = counted[0].fault if counted else None
+            self._target.faults += tuple(each.fault.kind for each in counted[:1])
         return self._hits[kinds]
 
     async def _execute(self, body: dict[str, Any], context: RequestContext) -> bytes:

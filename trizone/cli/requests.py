@@ -27,9 +27,10 @@ _LINE = "{:<12}  {:<22}  {:<24}  {:>6}  {:>8}  {}"
 
 def define_requests(requests: Parser) -> None:
     """Define `trizone requests`."""
-    requests.add_argument("--table", metavar="NAME", help="only requests to this table")
-    requests.add_argument("--errors", action="store_true", help="only requests that failed")
-    requests.add_argument("--json", action="store_true", help="one JSON object a line")
+    requests.add_argument("--table", metavar="NAME", help="show only the requests to this table")
+    requests.add_argument("--errors", action="store_true", help="show only the requests that failed")
+    requests.add_argument("--verbose", action="store_true", help="add keys, expressions, units, attempts and faults")
+    requests.add_argument("--json", action="store_true", help="print each request as a JSON object, with all details")
     add_target(requests, url=parse_endpoint)
     requests.set_defaults(run=_watch)
 
@@ -76,7 +77,9 @@ def _watch(arguments: argparse.Namespace) -> NoReturn:
         time.sleep(POLL_INTERVAL_S)
         for record in sorted((each for watcher in watchers for each in watcher.poll()), key=lambda each: each.time):
             if record.matches(arguments.table, errors=arguments.errors):
-                print(json.dumps(msgspec.structs.asdict(record)) if arguments.json else line_of(record))
+                print(json.dumps(msgspec.to_builtins(record)) if arguments.json else line_of(record))
+                for line in record.details() if arguments.verbose and not arguments.json else ():
+                    print(f"    {printable(line)}")
 
 
 def line_of(record: RequestRecord) -> str:

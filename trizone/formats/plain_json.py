@@ -39,6 +39,24 @@ def plain_text(value: AttributeValue, indent: str | None = None) -> str:
     return f'{{"${kind}": {_enclosed("[]", content, None) if kind == "NS" else _quoted(content)}}}'
 
 
+def brief_text(value: AttributeValue, length: int) -> str:
+    """Return the first `length` characters of `plain_text` and an ellipsis, without visiting the rest of the value."""
+    room = iter(range(length))  # each element takes at least one character
+
+    def pruned(whole: AttributeValue) -> AttributeValue:
+        ((kind, content),) = whole.items()
+        if kind == "M":
+            pairs = zip(content.items(), room, strict=False)
+            return {kind: {name[:length]: pruned(each) for (name, each), _ in pairs}}
+        if isinstance(content, list):
+            elements = zip(content, room, strict=False)
+            return {kind: [pruned(each) if kind == "L" else each[:length] for each, _ in elements]}
+        return {kind: content[: length + 1] if isinstance(content, str) else content}
+
+    text = plain_text(pruned(value))
+    return text if len(text) <= length else text[:length] + "…"
+
+
 def parse_plain(text: str) -> AttributeValue:
     """The value, not validated yet. Raises ValueError."""
     try:

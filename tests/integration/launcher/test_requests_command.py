@@ -41,6 +41,20 @@ def test_requests_are_printed_as_they_come(trizone_cluster, trizone_client):
     assert lines[3].isprintable()
 
 
+def test_verbose_lines_have_the_key_with_its_control_characters_escaped(trizone_cluster, trizone_client):
+    create(trizone_client, name="orders")
+    command = [sys.executable, "-m", "trizone", "requests", "--verbose", trizone_cluster.endpoint]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            process.stdout.readline()
+            trizone_client.get_item(TableName="orders", Key=key("a\x9b"))
+            _, units, shown_key = (process.stdout.readline().strip() for _ in range(3))
+        finally:
+            process.terminate()
+    assert units == "orders: 0.5 RCU"
+    assert r'"a\x9b"' in shown_key
+
+
 def test_watching_needs_credentials_where_requests_do(monkeypatch, capsys):
     monkeypatch.setenv("AWS_REGION", "us-east-1")
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "ADMIN")

@@ -16,22 +16,22 @@ SECONDS: Final = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 
 class Histogram:
     """Counts of values by upper bounds, and their sum."""
 
-    __slots__ = ("_bounds", "_buckets", "sum")
+    __slots__ = ("_bounds", "buckets", "sum")
 
     def __init__(self, bounds: tuple[float, ...] = SECONDS) -> None:
         self._bounds = bounds
-        self._buckets = [0] * (len(bounds) + 1)
+        self.buckets = [0] * (len(bounds) + 1)
         self.sum = 0.0
 
     def add(self, value: float) -> None:
         """Record a value."""
-        self._buckets[bisect_left(self._bounds, value)] += 1
+        self.buckets[bisect_left(self._bounds, value)] += 1
         self.sum += value
 
     @property
     def count(self) -> int:
         """The number of recorded values."""
-        return sum(self._buckets)
+        return sum(self.buckets)
 
     def family(self, name: str, help: str) -> HistogramMetricFamily:  # noqa: A002
         """A metric family with only this histogram."""
@@ -44,7 +44,7 @@ class Histogram:
     def fill(self, family: HistogramMetricFamily, labels: tuple[str, ...]) -> None:
         """Add this histogram to a metric family, with these labels."""
         total, shown = 0, []
-        for bound, count in zip((*map(str, self._bounds), "+Inf"), self._buckets, strict=True):
+        for bound, count in zip((*map(str, self._bounds), "+Inf"), self.buckets, strict=True):
             total += count
             shown.append((bound, float(total)))
         family.add_metric(labels, shown, sum_value=self.sum)

@@ -8,23 +8,65 @@ from __future__ import annotations
 
 import re
 from collections import deque
+from collections.abc import Callable
 from itertools import islice
 from typing import Final, Generic, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from trizone.cluster.runtime.clock import Clock
 
 PATH: Final = "/trizone/requests/"
+WATCH_ACTION: Final = "trizone:WatchRequests"
 RECORDS_MAX: Final = 5_000
+RECORD_LENGTH: Final = 1_000
+"""A record counts once more for every so many characters of its parts."""
+PART_LENGTH: Final = 300
+"""The memory of a part without its texts, in characters."""
 CURSORS_MAX: Final = 64
 WATCH_SECONDS: Final = 10.0
 """Recording stops this long after the last poll."""
+HIDDEN: Final = "Hidden: you may not read this whole table."
 _Record = TypeVar("_Record")
 
 
+class RequestPart(msgspec.Struct):
+    """What a request asks of one table. `members` counts its items or statements in a batch or transaction.
+
+    `shape` has the expressions with ? for each value. `keys` and `expression` hold users' data, so they are filled only
+    with the setting `capture_values`. `read` and `returned` count items.
+    """
+
+    table: str
+    table_id: int = 0
+    index: str = ""
+    members: int = 1
+    shape: str = ""
+    keys: tuple[str, ...] = ()
+    expression: str = ""
+    read_units: float = 0.0
+    write_units: float = 0.0
+    read: int = 0
+    returned: int = 0
+    is_scan: bool = False
+    is_hidden: bool = False
+
+    @property
+    def source(self) -> str:
+        """The table, or "table/index"."""
+        return f"{self.table}/{self.index}" if self.index else self.table
+
+    def hidden(self) -> RequestPart:
+        """Return the part for a watcher who may not read the table. Attribute names are data too."""
+        return replace(self, shape="", keys=(), expression="", read=0, returned=0, is_hidden=True)
+
+
 class RequestRecord(msgspec.Struct, frozen=True):
-    """One answered request. `time` is in seconds since the epoch."""
+    """One answered request. `time` is in seconds since the epoch.
+
+    `attempt` is the SDK's number, or 0 if it sent none. `faults` are the kinds of the injected faults that hit it.
+    """
 
     time: float
     operation: str
@@ -34,11 +76,45 @@ class RequestRecord(msgspec.Struct, frozen=True):
     message: str
     milliseconds: float
     request_id: str
+    attempt: int = 0
+    faults: tuple[str, ...] = ()
+    parts: tuple[RequestPart, ...] = ()
+
+    @property
+    def weight(self) -> int:
+        """The number of ordinary records that take as much memory."""
+        texts = (text for each in self.parts for text in (each.source, each.shape, each.expression, *each.keys))
+        return 1 + (PART_LENGTH * len(self.parts) + sum(map(len, texts))) // RECORD_LENGTH
+
+    def restricted(self, may_read: Callable[[int], bool]) -> RequestRecord:
+        """Return the record for a watcher who may read only some tables, by id. A message may quote any value."""
+        parts = tuple(each if may_read(each.table_id) else each.hidden() for each in self.parts)
+        is_readable = parts and not any(each.is_hidden for each in parts)
+        return self if is_readable else replace(self, parts=parts, message="")
+
+    def details(self) -> list[str]:
+        """Return lines for people: the attempt and the faults, then what it asked of each table."""
+        lines = [f"attempt {self.attempt}"] if self.attempt > 1 else []
+        lines += [f"injected fault: {kind}" for kind in self.faults]
+        for part in self.parts:
+            counts = f", {part.returned:,} of {part.read:,} items returned" if part.read else ""
+            lines.append(f"{part.source}: {units_text(part.read_units, part.write_units) or 'no units'}{counts}")
+            lines += [f"  key {key}" for key in part.keys]
+            lines += [f"  and {part.members - len(part.keys)} more"] if 0 < len(part.keys) < part.members else []
+            lines += [f"  {text}"] if (text := HIDDEN if part.is_hidden else part.expression or part.shape) else []
+        return lines
 
     def matches(self, table: str | None, *, errors: bool) -> bool:
         """Return whether the request names this table, if one is given, and has failed, if only errors count."""
         names = [name.rpartition(":table/")[2] for name in self.table.split(",")]
+        names += (each.table for each in self.parts)  # `table` is cut short
         return bool(self.error or not errors) and table in (None, *names)
+
+
+def units_text(read: float, write: float) -> str:
+    """Format capacity units, such as "0.5 RCU". The text is empty for none."""
+    pairs = ((read, "RCU"), (write, "WCU"))
+    return ", ".join(f"{f'{units:,.1f}'.removesuffix('.0')} {name}" for units, name in pairs if units)
 
 
 class FeedPosition(msgspec.Struct, frozen=True):
@@ -74,6 +150,7 @@ class FeedPage(FeedPosition, frozen=True):
     """The requests since a cursor."""
 
     requests: list[RequestRecord]
+    captures_values: bool = False
 
 
 class RecordRing(Generic[_Record]):
@@ -112,7 +189,12 @@ class RecordRing(Generic[_Record]):
 class RequestFeed(RecordRing[RequestRecord]):
     """For `trizone requests` and the console."""
 
-    def poll(self, cursors: bytes) -> FeedPage:
-        """The requests after this feed's cursor."""
+    def __init__(self, name: str, clock: Clock, *, captures_values: bool = False) -> None:
+        super().__init__(name, clock)
+        self.captures_values = captures_values
+
+    def poll(self, cursors: bytes, may_read: Callable[[int], bool] | None = None) -> FeedPage:
+        """Return the requests after this feed's cursor. `may_read` is None if the watcher may read every table."""
         position, records = self._since(cursors)
-        return FeedPage(*position, records)
+        shown = [each.restricted(may_read) for each in records] if may_read else records
+        return FeedPage(*position, shown, self.captures_values)
