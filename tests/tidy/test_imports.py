@@ -28,7 +28,7 @@ MAY_IMPORT = {
     "replicator": {*BASE, *LIBRARIES},
     "trizone": {
         *(*BASE, *SERVICES, *LIBRARIES, "formats", "cryptography", "boto3", "botocore", "pytest", "uvloop"),
-        *("_pytest", "templates", "fastapi", "nicegui", "starlette", "uvicorn"),
+        *("_pytest", "templates", "fastapi", "nicegui", "shtab", "starlette", "uvicorn"),
     },
 }
 
@@ -101,7 +101,7 @@ PURE = {
     "trizone/cluster/archive": "folder keys",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "executor fan_out lane pushed_catalog",
-    "trizone/console/lab": "charts cost counter_view export keys live page",
+    "trizone/console/lab": "charts cost counter_view export keys live own_keys page",
     "trizone/console/model": "",
     "trizone/design": "cluster_runs load",
     "trizone/dynamo": "",

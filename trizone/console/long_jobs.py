@@ -19,7 +19,7 @@ async def run_long_job(job: Callable[[], T]) -> T:
     """Run the blocking `job` and return its result. Raises ValueError instead if too many are running."""
     if not _PLACES.acquire(blocking=False):
         raise ValueError(
-            f"The console is already exporting, emptying or filling {JOBS_MAX} tables; try again when one is done."
+            f"The console is already reading, emptying or filling {JOBS_MAX} tables; try again when one is done."
         )
     future = _THREADS.submit(job)
     future.add_done_callback(lambda _: _PLACES.release())  # a cancelled caller leaves the thread running

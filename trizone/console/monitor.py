@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import threading
 import time
 from typing import Final
@@ -9,27 +10,29 @@ from typing import Final
 from trizone.client.cluster_client import ClusterClient
 from trizone.cluster.clients.survey import PATH, QUICK_PATH
 from trizone.cluster.faults.model import DEFAULT_SECONDS, FaultStatus
+from trizone.cluster.monitoring import traffic
+from trizone.cluster.monitoring.traffic import TrafficPage
 from trizone.cluster.wire.common_pb2 import CatalogUpdate
 from trizone.console.model.capacity_view import TableThrottling
-from trizone.console.model.cluster_view import ClusterPicture, events_between, stopped_nodes
+from trizone.console.model.cluster_view import ClusterPicture, stopped_nodes
+from trizone.console.model.traffic_view import TrafficCharts, traffic_charts
 from trizone.errors import ClientError
 
-EVENTS_KEPT: Final = 100
 QUICK_SURVEYS_MAX: Final = 20
 QUICK_PARTITIONS_MAX: Final = 300
 """With more, healthy nodes may miss the quick survey and would have to report twice."""
 FAULTS_TIMEOUT_S: Final = 1.0
 """The first auto-admin lists the faults, and the page must work while it is down."""
 CATALOG_S: Final = 3.0
-UNWATCHED_S: Final = 30.0
-"""The changes in a longer gap between surveys are no events, because their times are unknown."""
+TRAFFIC_POLLS_PER_ROUTER: Final = 6
+TRAFFIC_POLLS_MAX: Final = 32
 
 
 class ClusterMonitor:
-    """`events` has Unix times and sentences, newest first."""
+    """Reads the state of a cluster through one endpoint."""
 
     def __init__(self, client: ClusterClient) -> None:
-        self.events: list[tuple[float, str]] = []
+        self._traffic: dict[str, tuple[float, TrafficPage]] = {}  # by router, with the time of the poll
         self._client = client
         self._lock = threading.Lock()
         self._picture: ClusterPicture | None = None
@@ -46,11 +49,22 @@ class ClusterMonitor:
                 return old
             self._outdated = False
             new = self._survey(old)
-            if old is not None and now - self._taken_at < old.refresh_s + UNWATCHED_S:
-                events = [(time.time(), text) for text in events_between(old, new)]
-                self.events = [*reversed(events), *self.events][:EVENTS_KEPT]
             self._picture, self._taken_at = new, now
             return new
+
+    def traffic(self) -> TrafficCharts:
+        """Return the charts of latency and errors. Blocks. Routers share the endpoint, so it polls repeatedly."""
+        routers = max(1, len(self._picture.status.own_addresses) if self._picture else 0)
+        now, reached = time.monotonic(), {}
+        with contextlib.suppress(ClientError):  # an older router has no history, and `picture` reports an outage
+            for _ in range(min(TRAFFIC_POLLS_PER_ROUTER * routers, TRAFFIC_POLLS_MAX)):
+                page = self._client.router.ask(TrafficPage, "GET", traffic.PATH)
+                reached[page.router] = now, page
+                if len(reached) == routers:
+                    break
+        oldest = now - traffic.STEP_S * traffic.STEPS_KEPT
+        self._traffic = {name: each for name, each in (self._traffic | reached).items() if each[0] > oldest}
+        return traffic_charts(((now - at, page) for at, page in self._traffic.values()), routers)
 
     def check_admin(self) -> None:
         """Ask a router for a page that only admins get, bypassing the cache. Blocks, and raises ClientError."""

@@ -57,7 +57,7 @@ def test_a_fault_is_added_met_and_cleared(page, url, api, endpoint):
     fill(page, "Only this table", "faulty")
     expect(requests.locator("tbody .badge")).to_have_text(["400", "200"])
     requests.get_by_role("checkbox").click()
-    expect(requests.locator("tbody tr")).to_contain_text(["TransactionConflictException"])
+    expect(requests.locator("tbody tr")).to_contain_text(["TransactionConflictinjected: conflict"])
     subprocess.run(["sh", "-c", command], check=True)
     first, second = Faults(endpoint).list()
     assert first.fault == second.fault

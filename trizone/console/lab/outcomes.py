@@ -39,10 +39,11 @@ def checked(document: Json) -> tuple[Prediction, DesignReport]:
 def write_loads(report: DesignReport) -> list[LoadView]:
     """The table's first."""
     loads = (each for each in report.loads if each.direction == "Write")
-    return [_load_view(each) for each in sorted(loads, key=lambda each: bool(each.index))]
+    return [load_view(each) for each in sorted(loads, key=lambda each: bool(each.index))]
 
 
-def _load_view(load: PartitionLoad) -> LoadView:
+def load_view(load: PartitionLoad) -> LoadView:
+    """Judge the writes of a table or global index."""
     if load.is_hot:
         finding = hot_partition(load)
         return LoadView(load, "bad", "hot", finding.text, finding.remedy)

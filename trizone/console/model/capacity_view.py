@@ -12,6 +12,7 @@ from trizone.cluster.monitoring.hot_keys import CAPACITY_STEP_SECONDS, HotKey, H
 from trizone.cluster.wire.common_pb2 import CatalogUpdate
 from trizone.console.model.actions import Json
 from trizone.console.model.cells import Cells, GridCell, rate_text, share
+from trizone.console.model.charts import time_chart
 from trizone.console.model.cluster_forms import SWITCHES
 from trizone.console.model.values import key_text
 from trizone.dynamo.table import Table, decode_table
@@ -21,10 +22,6 @@ from trizone.dynamo.throughput_limits import ThrottlingPolicy
 HEADROOM_MAX: Final = 20
 """A limit that is more than this many times the traffic would flatten the chart, so only the legend has it."""
 _LIMIT_NAMES: Final = {"ProvisionedThroughput": "Provisioned", "MaxOnDemandThroughput": "Maximum"}
-_CHART_TEXT: Final = "#7d869c"
-"""Readable on both themes."""
-_FONT: Final = "Inter, Roboto, system-ui, sans-serif"
-"""As in console.css. ECharts measures its labels, so they cannot inherit it."""
 
 
 class TableThrottling(NamedTuple):
@@ -100,17 +97,4 @@ def capacity_chart(hot: HotKeys, limits: Mapping[str, float], way: Direction) ->
         line = [] if 0 < peak * HEADROOM_MAX < rate else [[seconds, rate] for seconds in (-300, 0)]
         label = f"{name}: {rate:,.0f}{'' if line else ' ↑'}"
         series.append({"name": label, "data": line, "lineStyle": {"type": "dashed", "width": 1.5}})
-    axis = {"axisLabel": {"color": _CHART_TEXT}, "splitLine": {"lineStyle": {"color": "#8882"}}}
-    axis_lines = {"axisLine": {"show": False, "onZero": False}, "axisTick": {"show": False}}
-    seconds = {"min": -300, "max": 0, "interval": 60, "axisLabel": {"color": _CHART_TEXT, "formatter": "{value} s"}}
-    return {
-        "animation": False,
-        "color": ["#6366f1", "#ef4444", _CHART_TEXT, "#d98a0b"],
-        "textStyle": {"fontFamily": _FONT},
-        "grid": {"left": 56, "right": 24, "top": 36, "bottom": 32},
-        "legend": {"top": 0, "icon": "circle", "itemWidth": 10, "type": "scroll", "textStyle": {"color": _CHART_TEXT}},
-        "tooltip": {"trigger": "axis"},
-        "xAxis": {"type": "value", **axis, **axis_lines, **seconds},
-        "yAxis": {"type": "value", **axis, **axis_lines},
-        "series": [each | {"type": "line", "showSymbol": False} for each in series],
-    }
+    return time_chart(series)

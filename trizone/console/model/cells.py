@@ -28,16 +28,26 @@ _BAD_KEY: Final = {"locked", "inaccessible_encryption_credentials"}
 
 
 class GridCell(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`style` has CSS classes, and `bar` is a fraction. With `action` the cell is a button that sends that string."""
+    """`style` has CSS classes, and `bar` is a fraction. With `action` the cell is a button that sends that string.
+
+    A cell may instead consist of `parts`, each of which may have a `label` above it.
+    """
 
     text: str
     style: str = ""
     link: str = ""
     action: str = ""
     bar: float | None = None
+    label: str = ""
+    parts: tuple[GridCell, ...] = ()
 
 
 Cells: TypeAlias = Sequence[GridCell | str]
+
+
+def lines(*parts: GridCell, style: str = "") -> GridCell:
+    """Return a cell that has these parts one below the other, without the empty ones."""
+    return GridCell("", f"lines {style}", parts=tuple(each for each in parts if each.text))
 
 
 def badge(state: str) -> GridCell:

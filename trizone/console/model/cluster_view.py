@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -23,7 +23,6 @@ from trizone.console.model.cells import (
     table_link,
 )
 from trizone.console.model.table_view import key_label
-from trizone.local.terminal import counted
 
 REFRESH_S: Final = 0.5
 REFRESH_PER_PARTITION_S: Final = 0.005
@@ -168,6 +167,13 @@ class ClusterPicture:
             GridCell("Split", action=f"{each.partition} {each.table}") if _may_split(each) else "",
         ]
 
+    @cached_property
+    def events(self) -> list[tuple[float, str]]:
+        """The Unix time and the text of failures, elections and ended jobs, newest first."""
+        ended = (job for job in self.status.jobs.values() if not job.running)
+        jobs = [(job.ended, f"{job.kind.capitalize()} {job.state.lower()}: {job.subject}") for job in ended]
+        return sorted([*self.status.events, *jobs], key=lambda each: each[0])[::-1]
+
     def work_rows(self) -> Iterator[Cells]:
         """The running jobs, moves and repairs, and the active faults."""
         for job in self.status.jobs.values():
@@ -216,24 +222,6 @@ class ClusterPicture:
 def stopped_nodes(faults: Sequence[FaultStatus] | None) -> dict[str, str]:
     """The nodes that are "killed" or "frozen" by a fault."""
     return {each.fault.node or "": _STOPPED[each.fault.kind] for each in faults or () if each.fault.kind in _STOPPED}
-
-
-def events_between(old: ClusterPicture, new: ClusterPicture) -> Iterator[str]:
-    """What has happened, one sentence each."""
-    for name, node in new.nodes.items():
-        if name not in old.nodes or old.nodes[name].state != node.state:
-            yield f"{name} is {node.state}"
-    before = {each.partition: each.leader for each in old.status.partitions}
-    changed = Counter(
-        each.leader for each in new.status.partitions if before.get(each.partition, each.leader) != each.leader
-    )
-    if lost := changed.pop(None, 0):
-        yield f"Leader lost for {counted(lost, 'partition')}"
-    for leader, count in changed.items():
-        yield f"{leader} took over {counted(count, 'partition')}"
-    for id_, job in new.status.jobs.items():
-        if old.status.has_catalog and not job.running and (id_ not in old.status.jobs or old.status.jobs[id_].running):
-            yield f"{job.kind.capitalize()} {job.state.lower()}: {job.subject}"
 
 
 def _may_split(partition: PartitionStatus) -> bool:

@@ -11,7 +11,7 @@ from typing import Final
 from trizone.console.model.cells import Cells, GridCell
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import AttributeValue, Item, canonical_item, canonical_value
-from trizone.formats.plain_json import parse_exact, parse_plain, plain_text
+from trizone.formats.plain_json import brief_text, parse_exact, parse_plain, plain_text
 
 TYPES: Final = {"S": "String", "N": "Number", "B": "Binary"}
 CELL_LENGTH_MAX: Final = 200
@@ -64,7 +64,7 @@ def blank_item(key_types: Mapping[str, str]) -> Item:
 
 def value_text(value: AttributeValue) -> str:
     """The beginning of a value. Only a blank string has quotes, and a long list of numbers has its length."""
-    text: str = value["S"] if value.get("S", "").strip() else plain_text(value)
+    text: str = value["S"] if value.get("S", "").strip() else brief_text(value, CELL_LENGTH_MAX)
     if (
         len(text) > CELL_LENGTH_MAX
         and len(elements := value.get("L", ())) > 2

@@ -8,9 +8,13 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
+from nicegui import ui
+
+from trizone.cluster.monitoring.traffic import STEP_S
 from trizone.console.model.cells import GridCell, rate_text, size_or_unknown, time_text
 from trizone.console.model.cluster_forms import split_partition
 from trizone.console.model.cluster_view import ClusterPicture, NodeSummary, ReplicaChip
+from trizone.console.model.traffic_view import TrafficCharts
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.frame import PageFrame
@@ -36,7 +40,9 @@ LEGEND_TABLES_MAX: Final = 8
 
 async def cluster_page(frame: PageFrame) -> None:
     """Draw the page."""
-    await frame.live(frame.session.monitor.picture, _ClusterMap(frame).show, CHECK_S)
+    page, monitor = _ClusterMap(frame), frame.session.monitor
+    await frame.live(monitor.picture, page.show, CHECK_S)
+    await frame.live(monitor.traffic, page.show_traffic, STEP_S)
 
 
 class _ClusterMap:
@@ -55,13 +61,33 @@ class _ClusterMap:
             self._zones = Redrawn("zones", self._draw_zones)
             self._legend = Redrawn("chips", _draw_legend)
             self._code = CodePanel(frame.session.options, expanded=False)
+            self._draw_charts()
             self._draw_lists()
         self._body.visible = False
+
+    def _draw_charts(self) -> None:
+        with box("halves charts"):
+            with card("Latency in ms"):
+                self._latency = ui.echart({}, renderer="svg")
+            with card("Errors a second"):
+                self._errors = ui.echart({}, renderer="svg")
+        self._traffic_note = text(classes="muted small")
+
+    def show_traffic(self, charts: TrafficCharts) -> None:
+        self._traffic_note.text = charts.note
+        for chart, options in ((self._latency, charts.latency), (self._errors, charts.errors)):
+            if options != chart.options:
+                chart.options.update(options)
 
     def _draw_lists(self) -> None:
         with box("halves"):
             with card("Events"):
-                self._events = CellGrid(("Event", "Time"), "Elections and failures appear here.", page_rows=6)
+                self._events = CellGrid(
+                    ("Event", "Time"),
+                    "Elections and failures appear here.",
+                    page_rows=6,
+                    row_of=lambda event: [GridCell(event[1], "wrapped"), GridCell(time_text(event[0]), "muted")],
+                )
             with card("In progress"):
                 self._work = CellGrid(
                     ("Kind", "Subject", "Progress"), "No moves, splits, repairs or faults.", page_rows=6
@@ -93,7 +119,7 @@ class _ClusterMap:
             self._cards[name].show(node, faults_allowed=allowed)
         chips = (chip for node in picture.nodes.values() for chip in node.chips if chip.table)
         self._legend.show(sorted({(chip.table.partition("/")[0], chip.colour) for chip in chips}))
-        self._events.show([event, GridCell(time_text(at), "muted")] for at, event in self._session.monitor.events)
+        self._events.show(picture.events)
         self._work.show(picture.work_rows())
         self._services.show(picture.service_rows())
         self._show_partitions()

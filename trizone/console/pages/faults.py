@@ -8,24 +8,20 @@ from typing import Final
 from nicegui import ui
 
 from trizone.cluster.faults.model import FaultStatus
-from trizone.cluster.monitoring.request_feed import RequestRecord
 from trizone.console.model import cluster_forms
-from trizone.console.model.request_tail import RequestTail, request_row
 from trizone.console.operations import perform
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.grid import CellGrid
+from trizone.console.pages.requests import RequestList
 from trizone.console.pages.widgets import (
     ActionButton,
-    PauseButton,
     ProblemLine,
     box,
     card,
     message_of,
-    show_document,
     text,
-    text_field,
 )
 from trizone.console.session import ConsoleSession
 from trizone.errors import AccessError, ClientError
@@ -42,11 +38,11 @@ async def faults_page(frame: PageFrame) -> None:
         with card("Add a fault").classes("sidebar"):
             rows = cluster_forms.kind_rows()
             CellGrid(("Kind", "Effect"), "", page_rows=len(rows), on_pick=faults.add).show(rows)
-        requests = _RequestList(frame.session)
+        requests = RequestList(frame.session)
     with heading:
         ActionButton("Split partition", faults.split, "push")
     await faults.follow(frame)
-    await frame.live(requests.read, requests.show, POLL_S)
+    await requests.follow(frame)
 
 
 class _FaultList:
@@ -103,39 +99,3 @@ class _FaultList:
         with self._problem.catching():
             await perform(self._session, action)
         await self._refresh()
-
-
-class _RequestList:
-    def __init__(self, session: ConsoleSession) -> None:
-        self._tail = RequestTail(session.requests)
-        with card("Live requests"):
-            with box("line"):
-                self._table = text_field("Only this table").on_value_change(self._filter)
-                self._errors = ui.checkbox("Only errors").props("dense").on_value_change(self._filter)
-                self._pause = PauseButton("push")
-            self._grid = CellGrid(
-                ("Time (UTC)", "Operation", "Table", "Status", "Error"),
-                "Requests appear here while this page is visible.",
-                figures=("ms",),
-                page_rows=12,
-                row_of=request_row,
-                on_pick=lambda message: show_document("Error", message),
-            )
-            self._missed = text("Some requests were missed.", "muted small")
-            self._code = CodePanel(session.options, expanded=False)
-        self._filter()
-
-    def read(self) -> list[RequestRecord]:
-        if not self._pause.is_paused:
-            self._tail.poll(self._table.value.strip(), errors=bool(self._errors.value))
-        return self._tail.records
-
-    def show(self, records: list[RequestRecord]) -> None:
-        table, errors = self._table.value.strip(), bool(self._errors.value)
-        self._grid.show(each for each in records if each.matches(table or None, errors=errors))
-        self._missed.visible = self._tail.missed
-
-    def _filter(self) -> None:
-        options = [f"--table={table}"] if (table := self._table.value.strip()) else []
-        self._code.show_command("requests", *options, *(["--errors"] if self._errors.value else []))
-        self.show(self._tail.records)

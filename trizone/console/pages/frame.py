@@ -12,7 +12,14 @@ from trizone.console.pages.widgets import ActionButton, ProblemLine, box, link_t
 from trizone.console.session import EXPECTED_ERRORS, ConsoleSession
 
 T = TypeVar("T")
-SECTIONS: Final = {"Cluster": "/", "Tables": "/tables", "Faults": "/faults", "Backups": "/backups", "Lab": "/lab"}
+SECTIONS: Final = {
+    "Cluster": "/",
+    "Tables": "/tables",
+    "Requests": "/requests",
+    "Faults": "/faults",
+    "Backups": "/backups",
+    "Lab": "/lab",
+}
 _SWITCH_THEME: Final = """() => {
   document.cookie = `trizone-theme=${Quasar.Dark.isActive ? "light" : "dark"}; path=/; max-age=31536000; samesite=lax`;
   emit(!Quasar.Dark.isActive);
@@ -51,7 +58,7 @@ class PageFrame:
         self._visible = state == "visible"
 
     async def live(
-        self, read: Callable[[], T], show: Callable[[T], object], interval_s: float
+        self, read: Callable[[], T], show: Callable[[T], object], interval_s: float, *, while_hidden: bool = False
     ) -> Callable[[], Awaitable[None]]:
         """Show each new result of the blocking `read`, now and regularly. Returns a function that does so at once."""
         shown: T | None = None
@@ -73,7 +80,7 @@ class PageFrame:
         await refresh()
         ui.timer(
             interval_s,
-            lambda: refresh() if self._visible and self._client.has_socket_connection else None,
+            lambda: refresh() if (self._visible or while_hidden) and self._client.has_socket_connection else None,
             immediate=False,
         )
         return refresh

@@ -17,6 +17,14 @@ _CELL: Final = """
   <a v-if="props.value.link" :href="props.value.link">{{ props.value.text }}</a>
   <button v-else-if="props.value.action" class="cell-button" :class="props.value.style"
     @click="$parent.$emit('pick', props.value.action)">{{ props.value.text }}</button>
+  <div v-else-if="props.value.parts" :class="props.value.style">
+    <div v-for="part in props.value.parts">
+      <div v-if="part.label" class="label">{{ part.label }}</div>
+      <button v-if="part.action" class="cell-button" :class="part.style"
+        @click="$parent.$emit('pick', part.action)">{{ part.text }}</button>
+      <span v-else :class="part.style">{{ part.text }}</span>
+    </div>
+  </div>
   <span v-else :class="props.value.style">{{ props.value.text }}</span>
 </q-td>
 """

@@ -1,4 +1,4 @@
-"""The addresses of the pages."""
+"""The addresses of the pages. Those that need the design code are imported when they are first opened."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from nicegui import ui
 
 from trizone.console.pages.backups import backups_page, backups_tab
 from trizone.console.pages.cluster import cluster_page
-from trizone.console.pages.faults import faults_page
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.sign_in import sign_in_page
 from trizone.console.pages.table.capacity import capacity_tab
@@ -24,8 +23,19 @@ from trizone.console.pages.table.vectors import vectors_tab
 from trizone.console.pages.tables import tables_page
 from trizone.console.sign_ins import SignIns
 
+
+async def _model_tab(header: TableHeader) -> None:
+    from trizone.console.pages.table.data_model import model_tab
+
+    await model_tab(header)
+
+
 _TABS: Final = dict(
-    zip(TABS, (items_tab, vectors_tab, overview_tab, capacity_tab, stream_tab, triggers_tab, backups_tab), strict=True)
+    zip(
+        TABS,
+        (items_tab, _model_tab, vectors_tab, overview_tab, capacity_tab, stream_tab, triggers_tab, backups_tab),
+        strict=True,
+    )
 )
 RESPONSE_S: Final = 180.0
 """Longer than the client's own timeouts, whose errors say more."""
@@ -48,8 +58,16 @@ def add_pages(sign_ins: SignIns) -> None:
     async def table(name: str, tab: str = "items") -> None:
         await _draw(sign_ins, "Tables", partial(_table_page, name, tab.capitalize()))
 
+    @page("/requests")
+    async def requests() -> None:
+        from trizone.console.pages.requests import requests_page
+
+        await _draw(sign_ins, "Requests", requests_page)
+
     @page("/faults")
     async def faults() -> None:
+        from trizone.console.pages.faults import faults_page
+
         await _draw(sign_ins, "Faults", faults_page)
 
     @page("/backups")
@@ -58,7 +76,7 @@ def add_pages(sign_ins: SignIns) -> None:
 
     @page("/lab")
     async def lab() -> None:
-        from trizone.console.lab.pages.page import lab_page  # with all of the design code
+        from trizone.console.lab.pages.page import lab_page
 
         await _draw(sign_ins, "Lab", lab_page)
 

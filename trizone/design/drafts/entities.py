@@ -14,7 +14,7 @@ ENTITIES_MAX: Final = 20
 NAME_LENGTH_MAX: Final = 60
 _TYPE_NAMES: Final = ("entitytype", "entity", "itemtype", "recordtype", "objecttype", "typename", "et", "edbe", "type")
 """Without case and underscores, the most telling first. `_et` is DynamoDB-Toolbox's, and `__edb_e__` ElectroDB's."""
-_PREFIX: Final = re.compile(r"#?([^\W\d]+)[#|]")
+_PREFIX: Final = re.compile(r"#?([^\W\d]+)[#|:]")
 _WORD: Final = re.compile(r"#?([^\W\d]+)")
 
 
@@ -29,21 +29,29 @@ def entities_in(items: Sequence[Item], facets: Sequence[str], keys: KeySchema) -
     return {"": list(items)}
 
 
-def _types(items: Sequence[Item]) -> list[str]:
+def type_attribute(items: Sequence[Item]) -> str:
+    """Return the attribute that names the type of most items, or ""."""
     counts = Counter(name for item in items for name, value in item.items() if "S" in value)
     common = {re.sub("[_-]", "", name).lower(): name for name, count in counts.items() if 2 * count > len(items)}
-    name = next((common[each] for each in _TYPE_NAMES if each in common), "")
+    return next((common[each] for each in _TYPE_NAMES if each in common), "")
+
+
+def key_prefixes(item: Item, keys: KeySchema) -> tuple[str, ...]:
+    """Return the words with which the partition key and the sort key begin, each in lower case or empty."""
+    first, last = (item[name].get("S", "") for name in (keys.attributes[0], keys.attributes[-1]))
+    owner = _PREFIX.match(first)
+    own = _PREFIX.match(last) or (_WORD.fullmatch(last) if owner and (last.isupper() or last[0:1] == "#") else None)
+    return tuple(each[1].lower() if each else "" for each in (owner, own))
+
+
+def _types(items: Sequence[Item]) -> list[str]:
+    name = type_attribute(items)
     return [item.get(name, {}).get("S", "") for item in items]
 
 
 def _prefixes(items: Sequence[Item], keys: KeySchema) -> list[str]:
     """Such as `order` for USER#1 / ORDER#7, and `profile` for USER#1 / PROFILE."""
-    pairs = []
-    for item in items:
-        first, last = (item[name].get("S", "") for name in (keys.attributes[0], keys.attributes[-1]))
-        owner = _PREFIX.match(first)
-        own = _PREFIX.match(last) or (_WORD.fullmatch(last) if owner and (last.isupper() or last[0:1] == "#") else None)
-        pairs.append(tuple(each[1].lower() if each else "" for each in (owner, own)))
+    pairs = [key_prefixes(item, keys) for item in items]
     owners = Counter(own for _, own in set(pairs))
     return [
         f"{owner}_{own}" if owner and own and own != owner and owners[own] > 1 else own or owner for owner, own in pairs

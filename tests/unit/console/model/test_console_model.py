@@ -8,7 +8,7 @@ from tests.unit.formats.samples import read
 from trizone.client.status_model import PartitionStatus, ReplicaStatus, Status
 from trizone.cluster.catalog.jobs import Job
 from trizone.console.model.actions import ApiAction
-from trizone.console.model.cluster_view import CHIPS_MAX, ClusterPicture, events_between
+from trizone.console.model.cluster_view import CHIPS_MAX, ClusterPicture
 from trizone.console.model.item_actions import is_read, reads_table
 from trizone.console.model.values import parse_item
 from trizone.dynamo.errors import ApiError
@@ -27,10 +27,8 @@ def picture(count=1, silent="", jobs=(), **changes):
     return ClusterPicture(Status("", NODES, partitions, silent=frozenset(silent), jobs=dict(jobs)))
 
 
-def test_a_failover_reads_as_events():
+def test_a_failover_changes_the_health_and_the_layout():
     lost, healed = picture(2, "a", leader=None), picture(2, "a", leader="b")
-    assert list(events_between(picture(2), lost)) == ["a is down", "Leader lost for 2 partitions"]
-    assert list(events_between(lost, healed)) == ["b took over 2 partitions"]
     assert picture(read_units=5).layout == picture().layout != picture(leader="b").layout
     assert [lost.health, healed.health] == ["no leader", "degraded"]
 

@@ -39,7 +39,7 @@ def draw_load(view: LoadView) -> None:
                     with box("lab-pair"):
                         text(key.key.partition(" = ")[2].strip('"'), tag="code")
                         text(figure(key.units), "bad" if key.units > load.limit else "")
-                if not load.keys:
+                if not load.keys and any(load.partitions):
                     text("None: each write has a key of its own.", "small")
         draw_note(view.text, view.remedy)
 

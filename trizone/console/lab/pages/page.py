@@ -1,4 +1,4 @@
-"""The Lab page: its three parts, each drawn when it is first chosen."""
+"""The Lab page: its parts, each drawn when it is first chosen."""
 
 from __future__ import annotations
 
@@ -10,10 +10,16 @@ from nicegui import ui
 from trizone.console.lab.pages.cost import cost_part
 from trizone.console.lab.pages.counter_view import counter_part
 from trizone.console.lab.pages.keys import keys_part
+from trizone.console.lab.pages.own_keys import own_keys_part
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.widgets import ModeSwitch, box, text
 
-_PARTS: Final = {"Key simulator": keys_part, "Sharded counter": counter_part, "Capacity and cost": cost_part}
+_PARTS: Final = {
+    "Key simulator": keys_part,
+    "Your table": own_keys_part,
+    "Sharded counter": counter_part,
+    "Capacity and cost": cost_part,
+}
 _STYLES: Final = files("trizone.console").joinpath("static/lab.css").read_text(encoding="utf-8")
 
 
@@ -33,4 +39,4 @@ async def lab_page(frame: PageFrame) -> None:
         text("Design lab", tag="h1")
         switch = ModeSwitch(list(_PARTS), choose)
     parts = {label: box("stack lab") for label in _PARTS}
-    await choose(switch.value)
+    await choose("Your table" if "table" in ui.context.client.request.query_params else switch.value)

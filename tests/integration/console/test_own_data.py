@@ -1,0 +1,113 @@
+"""A user's own data model and requests in Chromium, at 800 pixels."""
+
+import pytest
+from playwright.sync_api import expect
+
+from bench.console import HIDE_TAB
+from bench.harness.browser import ANNOUNCEMENT, visit
+from tests.integration.console.samples import ATTRIBUTES, BINARY, MARKUP, key
+from tests.integration.console.user import choose, fill, press, section
+from tests.support.launching import eventually, running
+from trizone.client import connect
+from trizone.console.model import forms
+from trizone.faults import Faults
+
+pytestmark = pytest.mark.slow
+OVERFLOW = "[...document.querySelectorAll('html, .q-table__middle')].some(each => each.scrollWidth > each.clientWidth)"
+
+
+@pytest.fixture(scope="module")
+def up(tmp_path_factory):
+    data = tmp_path_factory.mktemp("console") / "data"
+    options = ("--console", "--routers", "2", "--leaders", "spread", "--set", "capture_values=true")
+    with running("--port", "0", "--data", str(data), *options) as started:
+        yield started
+    assert (data / "logs/console.log").read_text() == ""
+    assert not any("window.ran" in each.read_text() for each in (data / "logs").iterdir())
+
+
+@pytest.fixture(scope="module")
+def endpoint(up):
+    return up.endpoint()
+
+
+@pytest.fixture(scope="module")
+def url(up, api):
+    index = {"IndexName": "inverse", "KeySchema": [{"AttributeName": "sk", "KeyType": "HASH"}]}
+    indexes = {"GlobalSecondaryIndexes": [index | {"Projection": {"ProjectionType": "KEYS_ONLY"}}]}
+    api.create_and_wait(forms.new_table("shop", "", "pk", "S", "sk", "N").request | indexes)
+    api.call("PutItem", TableName="shop", Item=key(MARKUP) | ATTRIBUTES | BINARY | {"type": {"S": MARKUP}})
+    for number in range(8, 17):
+        api.call("PutItem", TableName="shop", Item=key("ann", number) | {"type": {"S": "order"}, "sum": {"N": "5"}})
+    return up.line_with(ANNOUNCEMENT).removeprefix(ANNOUNCEMENT)
+
+
+@pytest.fixture(autouse=True)
+def _narrow(page):
+    page.set_viewport_size({"width": 800, "height": 900})
+
+
+def test_items_are_grouped_with_their_own_attributes_also_through_an_index(page, url):
+    visit(page, f"{url}/tables/shop/model")
+    rows = section(page, "Items by partition key").locator("tbody tr")
+    expect(rows.first.locator(".label", has_text=MARKUP)).to_be_visible()
+    expect(rows.nth(1).locator(".label")).to_have_text(["type", "sum"])
+    expect(rows.nth(1)).to_contain_text("5 of 9 items")
+    assert not page.evaluate(OVERFLOW)
+    press(page, "ann")
+    expect(rows.get_by_role("button")).to_have_text(["ann", *map(str, range(8, 17))])
+    press(page, "16")
+    expect(page.locator(".cm-content")).to_contain_text("order")
+    press(page, "Save")
+    press(page, "inverse")
+    expect(rows.locator(".chip")).to_have_text([MARKUP[:60], *["order"] * 9])
+    fill(page, "sk (partition key)", "many")
+    press(page, "Show")
+    expect(page.get_by_role("alert")).to_contain_text("numeric")
+    press(page, "All keys")
+    expect(rows).to_have_count(10)
+
+
+def test_the_lab_tries_other_keys_on_the_table(page, url):
+    visit(page, f"{url}/tables/shop/model")
+    page.get_by_role("link", name="Try other keys").click()
+    load = section(page, "Writes to the table")
+    expect(load).to_contain_text('"ann" takes 1,350')
+    expect(section(page, "Lookups")).to_contain_text(MARKUP)
+    assert not page.evaluate(OVERFLOW)
+    choose(page, "Sort key", "type")
+    expect(section(page, "Lookups")).to_contain_text("8 items would be overwritten")
+    choose(page, "Partition key", "sk")
+    expect(load.locator(".badge")).to_have_text("fine")
+    choose(page, "New index on", MARKUP)
+    expect(section(page, "Writes to the index (new)")).to_contain_text("150")
+    field = page.get_by_role("combobox", name="Table")
+    field.fill("missing")
+    field.press("Enter")
+    expect(page.get_by_role("alert")).to_contain_text("not found")
+
+
+def test_requests_are_recorded_in_a_hidden_tab_and_grouped_by_shape(page, url, api):
+    visit(page, f"{url}/requests")
+    page.evaluate(HIDE_TAB)
+    for value in ("order", MARKUP):
+        api.call("ExecuteStatement", Statement=f"SELECT * FROM shop WHERE type = '{value}'")
+    rows = page.get_by_role("row", name="ExecuteStatement")
+    expect(rows).to_contain_text([MARKUP, "order"])
+    assert not page.evaluate(OVERFLOW)
+    press(rows.first, "ExecuteStatement")
+    expect(page.get_by_role("dialog")).to_contain_text("1 of 10 items returned")
+    press(page, "Close")
+    press(page, "By shape")
+    expect(rows.locator(".widest span")).to_have_text(["Select: type = ?", "full scan", "returns 10 of 20 items read"])
+    press(page, "Reset")
+    expect(rows).to_have_count(0)
+
+
+def test_the_cluster_page_shows_what_happened_before_it_was_opened(page, url, api, endpoint):
+    with Faults(endpoint).kill("us-east-1b-1"):
+        eventually(lambda: "is down" in str(connect(api.endpoint).status().events))
+        visit(page, url)
+        expect(section(page, "Events")).to_contain_text("us-east-1b-1 is down")
+        expect(section(page, "Latency in ms")).to_contain_text("99th percentile")
+        expect(page.get_by_text("in the last five minutes")).not_to_contain_text(": 0.")
