@@ -18,6 +18,7 @@ SAMPLE = {
     "docs/a.md": "# A\n\n## `up --seed`\n\n## `up --seed`\n\n`[code](../NOTES.md)`",
     "docs/b.md": "# B\n\n[notes](../NOTES.md#notes) [folder](../examples/)",
     "docs/z.md": "# Z",
+    "docs/site.css": "",
     "NOTES.md": "# Notes\n\n[back](docs/a.md#up---seed)",
     "examples/app.txt": "```\n<script>alert(1)</script> [x](nowhere.md)",
 }

@@ -27,7 +27,7 @@ _LINE = "{:<12}  {:<22}  {:<24}  {:>6}  {:>8}  {}"
 
 def define_requests(requests: Parser) -> None:
     """Define `trizone requests`."""
-    requests.add_argument("--table", metavar="NAME", help="show only the requests to this table")
+    requests.add_argument("--table", metavar="NAME", help="show only the requests to this table (default: all)")
     requests.add_argument("--errors", action="store_true", help="show only the requests that failed")
     requests.add_argument("--verbose", action="store_true", help="add keys, expressions, units, attempts and faults")
     requests.add_argument("--json", action="store_true", help="print each request as a JSON object, with all details")

@@ -232,10 +232,10 @@ def test_a_confirmation_spares_a_table_that_it_called_empty(cluster, stack, temp
         assert f"{empty} (Second), which is empty now" in loss
         cluster.client().put_item(TableName=empty, Item=ITEM)
 
-    monkeypatch.setattr("trizone.cli.stacks.actions._confirm", confirm)
+    monkeypatch.setattr("trizone.cli.stacks.actions.confirm_loss", confirm)
     code, _, error = stack(*words)
     assert (code, empty in error, {full, empty} <= set(tables(cluster))) == (1, True, True)
-    monkeypatch.setattr("trizone.cli.stacks.actions._confirm", lambda _: None)
+    monkeypatch.setattr("trizone.cli.stacks.actions.confirm_loss", lambda _: None)
     assert (stack(*words)[0], {full, empty} & set(tables(cluster))) == (0, set())
 
 
