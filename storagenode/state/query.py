@@ -19,7 +19,8 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
 from trizone.dynamo.expressions import tree
-from trizone.dynamo.expressions.condition import holds, required_bytes
+from trizone.dynamo.expressions.condition import holds
+from trizone.dynamo.expressions.prefilter import prefilter
 from trizone.dynamo.expressions.projection import projector
 from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.keys import next_key, row_key
@@ -83,9 +84,9 @@ class _RowEvaluator:
         self._project = projector(tree.decode_projection(request.projection)) if request.projection else None
         self._decodes = self._condition is not None or self._project is not None or page.counts_vectors
         self._values: list[AttributeValue] = orjson.loads(request.values) if request.values else []
-        self._required = b""
+        self._may_pass = None
         if self._condition is not None and not page.counts_vectors:
-            self._required = required_bytes(self._condition, self._values)
+            self._may_pass = prefilter(self._condition, self._values)
 
     def add(self, body: bytes, size: int) -> int:
         """Add the row to the page if it passes the filter. It is decoded only for a filter, a projection or vectors.
@@ -97,7 +98,7 @@ class _RowEvaluator:
             size, body = self._fetch_item(body)
             fetched = self._charge_fetch(body, size)
         if self._decodes:
-            if self._required and body.find(self._required) < 0:
+            if self._may_pass is not None and not self._may_pass(body, size):
                 return fetched
             item = view_of(body, size)
             if page.counts_vectors:

@@ -14,8 +14,9 @@ import pytest
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec, lazy_item
 from trizone.dynamo.expressions import tree
-from trizone.dynamo.expressions.condition import holds, required_bytes
+from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.operands import value_at
+from trizone.dynamo.expressions.prefilter import prefilter
 from trizone.dynamo.expressions.projection import project, projector
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size
 from trizone.dynamo.lazy_item import LazyItem, view_of
@@ -62,6 +63,7 @@ def random_condition(dice, item, values):
     values.append((dice.random() < 0.7 and value_at(item, path.steps)) or random_value(dice))
     comparisons = [tree.Compare(operator, path, value) for operator in ("=", "=", "<>", "<=")]
     others = [tree.Compare("=", tree.Size(path), value), tree.Compare("=", path, random_path(dice, item))]
+    others += [tree.Between(path, value, value), tree.BeginsWith(path, value)]
     return dice.choice([*comparisons, *others, tree.AttributeNotExists(path), tree.Contains(path, value)])
 
 
@@ -92,7 +94,8 @@ def test_filters_and_projections(seed):
         assert holds(condition, view, values) == passes
         assert projector(tree.decode_projection(tree.encode(paths)))(view) == dump(project(paths, item))
         assert dict(view) == item
-        seen[passes, required_bytes(condition, values) in body] += 1
+        may_pass = prefilter(condition, values)
+        seen[passes, may_pass is None or may_pass(body, item_size(item))] += 1
     assert set(seen) == {(True, True), (False, True), (False, False)}
 
 
@@ -126,6 +129,21 @@ def test_the_size_limit_counts_undecoded_attributes(text, outcome):
     action = tree.Set(tree.Path(("b",)), tree.Value(0))
     update = storage_pb2.Update(tree=tree.encode((action,)), values=orjson.dumps([{"S": text}]))
     assert type(decide_update(update, stored({"a": {"S": "x" * (ITEM_SIZE_MAX - 4)}}))) is outcome
+
+
+@pytest.mark.parametrize(
+    ("item", "may_pass"),
+    [
+        ({"n": {"N": "9"}}, True),
+        ({"n": {"N": "1"}}, False),
+        ({"a": {"S": '"n":{"N":"9"}'}}, False),
+        ({"a": {"M": {"n": {"N": "1"}}}, "n": {"N": "9"}}, True),
+        ({'a"n': {"N": "1"}, "n": {"N": "9"}}, True),
+    ],
+)
+def test_a_namesake_hides_no_attribute_from_a_prefilter(item, may_pass):
+    above_five = prefilter(tree.Compare(">", tree.Path(("n",)), tree.Value(0)), [{"N": "5"}])
+    assert above_five(dump(item), item_size(item)) is may_pass
 
 
 def test_names_keep_their_canonical_spelling_and_order():

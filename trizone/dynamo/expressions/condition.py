@@ -8,7 +8,7 @@ from typing import Any, TypeAlias
 
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.operands import begins_with, contains, value_at, value_of
-from trizone.dynamo.values import AttributeValue, ItemView, compare, dump, equal
+from trizone.dynamo.values import AttributeValue, ItemView, compare, equal
 
 _Values: TypeAlias = Sequence[AttributeValue]
 
@@ -22,17 +22,6 @@ def holds(node: tree.Condition, item: ItemView, values: Sequence[AttributeValue]
     false: all but `<>`, which is the opposite of `=`.
     """
     return _HOLDS[type(node)](node, item, values)
-
-
-def required_bytes(node: tree.Condition, values: Sequence[AttributeValue]) -> bytes:
-    """Return bytes that the canonical JSON of every item contains for which the condition holds. They may be empty."""
-    if type(node) is tree.And:
-        return required_bytes(node.left, values) or required_bytes(node.right, values)
-    if type(node) is tree.Compare and node.operator == "=":
-        path, value = node.left, node.right
-        if type(path) is tree.Path and type(value) is tree.Value and type(name := path.steps[-1]) is str:
-            return dump({name: values[value.slot]})[1:-1]
-    return b""
 
 
 def _and(node: tree.And, item: ItemView, values: _Values) -> bool:
