@@ -62,16 +62,16 @@ def equal(left: AttributeValue, right: AttributeValue) -> bool:
 
 def compare(left: AttributeValue, right: AttributeValue) -> int | None:
     """-1, 0 or 1 for two strings, numbers or binaries; None for two types or types without an order."""
-    ((kind, a),) = left.items()
-    ((other_kind, b),) = right.items()
-    if kind != other_kind or kind not in SCALAR_KEY_TYPES:
+    (kind,) = left
+    if kind not in right or kind not in SCALAR_KEY_TYPES:
         return None
+    a, b = left[kind], right[kind]
     if kind == "N":
         return number.compare(a, b)
     if kind == "B":
         a, b = a2b_base64(a), a2b_base64(b)
     # Code points sort as their UTF-8 bytes do.
-    return int(a > b) - int(a < b)
+    return -1 if a < b else 1 if a > b else 0
 
 
 SCALAR_KEY_TYPES = frozenset(("S", "N", "B"))

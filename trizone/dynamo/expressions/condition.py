@@ -48,11 +48,13 @@ def _not_exists(node: tree.AttributeNotExists, item: ItemView, _values: _Values)
 
 
 def _compare(node: tree.Compare, item: ItemView, values: _Values) -> bool:
-    left, right = value_of(node.left, item, values), value_of(node.right, item, values)
+    first, second = node.left, node.right  # mostly a path and a value, which take fewer calls this way
+    left = value_at(item, first.steps) if type(first) is tree.Path else value_of(first, item, values)
+    right = values[second.slot] if type(second) is tree.Value else value_of(second, item, values)
     if node.operator == "=":
-        return left is not None and right is not None and equal(left, right)
+        return left is not None and left == right
     if node.operator == "<>":
-        return left is None or right is None or not equal(left, right)
+        return left is None or left != right
     return _ordered(node.operator, left, right)
 
 
