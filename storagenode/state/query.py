@@ -133,7 +133,7 @@ class _RowEvaluator:
 def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:
     """Evaluate the next rows of `request` into `page`, and return whether the page is finished. Raises CorruptItem.
 
-    Rows are scanned one by one, and `codec.opened` verifies each one's checksum, which covers its key. An encrypted
+    Rows are scanned one by one, and `codec.opened` verifies each one's checksum, which covers its key. A
     store has a faster bulk read for unmodified rows, `read_page`, which stops by the same rule as the loop: after
     `rows_max` rows, or with the row that reaches the slice's byte limit.
     """
@@ -152,7 +152,7 @@ def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: P
     rows_max = min(request.limit - page.scanned_count, SLICE_ROWS) if request.limit else SLICE_ROWS
     rows, slice_size, finished = 0, 0, True
     last_key, last_body = page.last_key, page.last_body
-    if is_verbatim and not isinstance(store, RowHistory) and store.encrypted:  # faster than decrypting in a scan
+    if is_verbatim and not isinstance(store, RowHistory):
         low, high = layout.row_range(start, end, request.index)
         key, bodies, slice_size = store.read_page(low, high, rows_max, slice_used_max - used, reverse=request.reverse)
         if rows := len(bodies):

@@ -84,6 +84,16 @@ class Environment:
             self._end_reading()
             raise _of_read(error) from error
 
+    def read(self, read: Callable[[Transaction], T]) -> T:
+        """Run `read` in the transaction that gets share, and return its result."""
+        try:
+            if self._reading is None:
+                self._reading = self._begin()
+            return read(self._reading)
+        except lmdb.Error as error:
+            self._end_reading()
+            raise _of_read(error) from error
+
     def scan(self, rows: Callable[[Transaction], Iterable[T]]) -> Generator[T, None, None]:
         """Run `rows` in a read transaction that ends with the iterator. Raises ReadInterrupted after a resize."""
         map_bytes = self.map_bytes

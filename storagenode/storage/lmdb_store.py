@@ -16,13 +16,13 @@ import threading
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 from functools import partial
-from itertools import chain
+from itertools import chain, islice
 from typing import TypeVar
 
 import lmdb
 
 from trizone.cluster.runtime.disk import Disk
-from trizone.dynamo.codec import CorruptItem
+from trizone.dynamo.codec import CorruptItem, open_page
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ENCRYPTED_KINDS, UNREADABLE, ItemPage, ReplicaKeys
@@ -143,13 +143,18 @@ class LmdbStore:
         return self._environment.scan(decrypt)
 
     def read_page(self, low: bytes, high: bytes, rows_max: int, size_max: int, *, reverse: bool) -> ItemPage:
-        """Return a page of an encrypted store's items or index entries, faster than `scan` would."""
+        """Return a page of items or index entries, faster than `scan` would."""
 
         def read(reading: Transaction) -> ItemPage:
-            with closing(rows_between(reading, low, high, self._verify, reverse=reverse)) as rows:
-                return self.keys.read_page(rows, low, high, rows_max, size_max)
+            rows = rows_between(reading, low, high, self._verify if self.encrypted else verify_row, reverse=reverse)
+            try:
+                if self.encrypted:
+                    return self.keys.read_page(rows, low, high, rows_max, size_max)
+                return open_page(islice(rows, rows_max), size_max)
+            finally:
+                rows.close()
 
-        return self._read(read)
+        return self._environment.read(read)
 
     def row(self, key: bytes) -> bytes | None:
         """Return the value of a row of any kind by its full store key, or None."""

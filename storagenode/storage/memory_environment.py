@@ -136,6 +136,10 @@ class MemoryEnvironment:
         """The value of one row."""
         return self._rows.values.get(key)
 
+    def read(self, read: Callable[[Any], T]) -> T:
+        """Run `read` on the current version."""
+        return read(self._rows)
+
     def scan(self, rows: Callable[[Any], Iterable[T]]) -> Generator[T, None, None]:
         """Run `rows` on the version that is current at the first row."""
         yield from rows(self._rows)

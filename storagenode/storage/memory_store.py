@@ -6,9 +6,10 @@ import struct
 from bisect import bisect_left, insort
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
-from itertools import chain
+from itertools import chain, islice
 from typing import Final
 
+from trizone.dynamo.codec import open_page
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
@@ -49,9 +50,11 @@ class MemoryStore:
             yield key[skipped:], value
 
     def read_page(self, low: bytes, high: bytes, rows_max: int, size_max: int, *, reverse: bool) -> ItemPage:
-        """The next items of an encrypted store."""
+        """Return a page of items or index entries."""
         with closing(self._range(low, high, reverse=reverse)) as rows:
-            return self.keys.read_page(rows, low, high, rows_max, size_max)
+            if self.encrypted:
+                return self.keys.read_page(rows, low, high, rows_max, size_max)
+            return open_page(islice(rows, rows_max), size_max)
 
     def row(self, key: bytes) -> bytes | None:
         """The value of a row, by its full store key."""

@@ -99,7 +99,7 @@ class StoreRows(Protocol):
         ...
 
     def read_page(self, low: bytes, high: bytes, rows_max: int, size_max: int, *, reverse: bool) -> ItemPage:
-        """The items or local index entries of an encrypted store with low <= whole key < high, faster than by `scan`.
+        """The verified items or local index entries with low <= whole key < high, faster than by `scan`.
 
         The page ends after `rows_max` rows, or with the one that brings it to `size_max`. Raises CorruptItem.
         """

@@ -8,6 +8,7 @@ meaning.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from struct import Struct
 from typing import NamedTuple
 
@@ -108,6 +109,26 @@ def opened(key: bytes, stored: bytes) -> tuple[int, bytes]:
     if crc32(body, crc32(key + stored[:_CRC_AT])) != expected:
         raise CorruptItem(f"checksum mismatch in {len(stored)} bytes")
     return size, body
+
+
+def open_page(rows: Iterable[tuple[bytes, bytes]], size_max: int) -> tuple[bytes, list[bytes], int]:
+    """Verify rows until their sizes reach `size_max`, and return the last key, the bodies and the sum of the sizes.
+
+    This is `opened` without a call for each row. Keys are a store's, whose first byte the checksum omits.
+    """
+    key, bodies, total, unpack = b"", [], 0, _SIZE_AND_CRC.unpack_from
+    for key, stored in rows:
+        if len(stored) < _BODY:
+            raise CorruptItem(f"{len(stored)} bytes are less than a header")
+        size, expected = unpack(stored)
+        body = stored[_BODY:]
+        if crc32(body, crc32(key[1:] + stored[:_CRC_AT])) != expected:
+            raise CorruptItem(f"checksum mismatch in {len(stored)} bytes")
+        bodies.append(body)
+        total += size
+        if total >= size_max:
+            break
+    return key, bodies, total
 
 
 def is_intact_item(key: bytes, stored: bytes) -> bool:

@@ -53,20 +53,22 @@ def rows_between(
     cursor = reading.cursor()
     if not (first and cursor.set_key(first)):
         return
-    last, steps = high if reverse else b"", 0
+    last, steps = high if reverse else b"", -1
     try:
-        for steps, (key, value) in enumerate(cursor.iterprev() if reverse else cursor):  # noqa: B007  used below
+        for row in cursor.iterprev() if reverse else cursor:
+            key = row[0]
             if not (b"" < key < last if reverse else key > last):
                 raise StoreBroken(_DISORDER)
             last = key
+            steps += 1
             if key < low if reverse else key >= high:
-                verify(key, value)
+                verify(*row)
                 break
-            yield key[skipped:], value
+            yield (key[skipped:], row[1]) if skipped else row
     except GeneratorExit:
         if not _is_open(reading):
             return
-    if steps:
+    if steps > 0:
         _retrace(reading, last, steps, first, upwards=reverse)
 
 

@@ -57,6 +57,10 @@ def page(start, end, reverse, store):
     return found
 
 
+def whole_page(start, end, reverse, store):
+    return store.read_page(*layout.row_range(start, end), 25, 1 << 20, reverse=reverse)
+
+
 def all_of(kind, store):
     found = list(store.rows(kind, layout.prefix_end(kind)))
     for each in found:
@@ -64,14 +68,17 @@ def all_of(kind, store):
     return found
 
 
+RANGES = [
+    *((KEYS[at], b"", False) for at in range(0, len(KEYS), 20)),
+    *((b"", KEYS[at], True) for at in range(19, len(KEYS), 20)),
+    *((KEYS[at], KEYS[at + 9], at % 20 > 0) for at in range(0, len(KEYS), 10)),
+]
 READS = [
     *(partial(row, layout.ITEM + key) for key in KEYS),
     *(partial(row, kind + key[:16]) for kind in (layout.TOKEN, layout.COLLECTION) for key in KEYS[: WRITES + 1]),
     *(partial(row, layout.tombstone_key(key)) for key in KEYS[: WRITES + 1]),
     *(partial(row, layout.meta_key(b"name %d" % number)) for number in range(4)),
-    *(partial(page, KEYS[at], b"", False) for at in range(0, len(KEYS), 20)),
-    *(partial(page, b"", KEYS[at], True) for at in range(19, len(KEYS), 20)),
-    *(partial(page, KEYS[at], KEYS[at + 9], at % 20 > 0) for at in range(0, len(KEYS), 10)),
+    *(partial(read, *bounds) for read in (page, whole_page) for bounds in RANGES),
     *(partial(all_of, kind) for kind in (layout.CHANGE, layout.PENDING, layout.OPERATION_IDS)),
 ]
 
