@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import json
 import random
 import threading
 import time
@@ -22,8 +23,7 @@ from trizone.console.model.values import parse_item
 from trizone.dynamo.errors import ApiError
 from trizone.loading.schema import create_table, schema_of
 
-IN_DOCS = {"cluster-dark-1280", "items-light-1280", "overview-light-1280", "capacity-dark-1280", "faults-light-1280"}
-IN_DOCS |= {"lab-light-1280"}
+IN_DOCS = {"cluster-dark-1280", "model-light-1280", "shapes-light-1280", "lab-light-1280"}
 
 
 def create_tables(client: RouterClient) -> None:
@@ -36,8 +36,20 @@ def create_tables(client: RouterClient) -> None:
         create_table(client, name, replace(schema_of(request), ttl_attribute="expires"))
 
 
+def store_products(client: RouterClient) -> None:
+    """Store a small single-table design."""
+    for number, (name, price, review) in enumerate((("Kettle", 39, "Boils quickly"), ("Desk lamp", 24, "Bright")), 1):
+        for sort_key, attributes in {
+            f"PRODUCT#{number}": {"name": name, "price": price, "tags": ["home"]},
+            "REVIEW#2026-10-02": {"stars": 6 - number, "text": review, "verified": True},
+            "STOCK#NORTH": {"count": 70 * number, "shelf": f"B-{number}"},
+        }.items():
+            item = json.dumps({"PK": f"PRODUCT#{number}", "SK": sort_key, **attributes})
+            client.call("PutItem", TableName="products", Item=parse_item(item, typed=False))
+
+
 def send_traffic(client: RouterClient) -> None:
-    """Read and write orders, with one hot customer."""
+    """Read and write orders, with one hot customer, and look for products."""
     dice = random.Random(1)
     while True:
         item = parse_item(
@@ -49,6 +61,9 @@ def send_traffic(client: RouterClient) -> None:
         with contextlib.suppress(ApiError):
             client.call("GetItem", TableName="orders", Key={"PK": item["PK"], "SK": item["SK"]}, ConsistentRead=True)
             client.call("PutItem", TableName="orders", Item=item)
+        where = dice.choice(["PK = 'PRODUCT#1' AND begins_with(SK, 'REVIEW#')", "price < 30"])
+        with contextlib.suppress(ApiError):
+            client.call("ExecuteStatement", Statement=f"SELECT * FROM products WHERE {where}")
         time.sleep(0.015 + abs(time.monotonic() % 120 - 60) / 900)
 
 
@@ -59,7 +74,7 @@ def take_pictures(page: Page, url: str, folder: Path, *, everything: bool) -> No
         for width in (400, 800, 1280):
             for theme in ("dark", "light"):
                 if everything or f"{name}-{theme}-{width}" in IN_DOCS:
-                    page.set_viewport_size({"width": width, "height": 800})
+                    page.set_viewport_size({"width": width, "height": {"cluster": 1080, "shapes": 560}.get(name, 800)})
                     page.emulate_media(color_scheme=theme)
                     page.wait_for_timeout(400)
                     path = folder / f"console-{name}{f'-{theme}-{width}' if everything else ''}.png"
@@ -80,6 +95,15 @@ def take_pictures(page: Page, url: str, folder: Path, *, everything: bool) -> No
     page.locator(".cell-button").first.click()
     page.wait_for_selector(".cm-content")
     capture("editor")
+    visit(page, f"{url}/tables/products/model")
+    page.wait_for_selector(".attributes")
+    capture("model")
+    visit(page, f"{url}/requests")
+    page.get_by_text("of 500").wait_for(timeout=120_000)
+    capture("requests")
+    page.get_by_role("button", name="By shape").click()
+    page.get_by_text("full scan").wait_for()
+    capture("shapes")
     visit(page, f"{url}/tables")
     capture("tables")
     page.get_by_role("button", name="Create table").click()
@@ -91,13 +115,14 @@ def take_pictures(page: Page, url: str, folder: Path, *, everything: bool) -> No
     page.get_by_role("button", name="conflict", exact=True).click()
     page.get_by_label("Table", exact=True).fill("orders")
     page.get_by_role("button", name="Add conflict").click()
-    page.get_by_text("TransactionConflictException").nth(3).wait_for()
+    page.get_by_text("injected: conflict").first.wait_for()
     capture("faults")
     page.get_by_role("button", name="Clear all").click()
     page.get_by_text("No fault is set.").wait_for()
     visit(page, url)
     page.get_by_role("button", name="Kill").first.click()
     page.get_by_role("status").get_by_text("degraded").wait_for()
+    page.get_by_text("is down").wait_for()
     page.get_by_text("took over").first.wait_for()
     capture("cluster")
 
@@ -110,9 +135,10 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=300, help="of traffic before the first picture")
     arguments = parser.parse_args()
     options = ["--leaders", "spread", "--throttling", "dynamodb", "--set", "burst_seconds=1"]
-    with started_cluster(options) as (endpoint, _, _):
+    with started_cluster([*options, "--set", "capture_values=true"]) as (endpoint, _, _):
         client = RouterClient(parse_endpoint(endpoint), interactive=True)
         create_tables(client)
+        store_products(client)
         threading.Thread(target=send_traffic, args=[client], daemon=True).start()
         time.sleep(arguments.seconds)
         with running_console(endpoint) as (url, _), chromium() as browser:
