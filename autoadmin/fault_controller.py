@@ -102,6 +102,11 @@ class FaultController:
         self._sessions_changed = asyncio.Event()
         self._tasks = Tasks()
 
+    @property
+    def is_unused(self) -> bool:
+        """Whether no fault was ever set or cleared."""
+        return not self._state.version
+
     async def close(self) -> None:
         """Cancel the timers, so that no node starts while the cluster stops."""
         self._end(self._active)

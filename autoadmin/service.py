@@ -21,6 +21,7 @@ from trizone.autoadmin.calls.records import RecordCalls
 from trizone.autoadmin.calls.rows import RowRelay
 from trizone.autoadmin.calls.tables import Tables
 from trizone.autoadmin.calls.users import Users
+from trizone.autoadmin.catalog.lazy_partitions import is_clearable, with_followers, without_any_table
 from trizone.autoadmin.catalog_watches import CatalogWatches
 from trizone.autoadmin.consensus.gathering import Gathering
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
@@ -34,12 +35,14 @@ from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.node_sessions import NodeSessions
 from trizone.autoadmin.node_witness import NodeWitness
 from trizone.autoadmin.periodic import capacity_tasks, run_periodically
+from trizone.autoadmin.plans.planner import outgrown
 from trizone.autoadmin.plans.situation import SMALL_SHARE, Rules
 from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.table_keys import TableKeyControl
+from trizone.cluster.catalog.record_map import where
 from trizone.cluster.catalog.splits import SPLIT_METHOD
-from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
 from trizone.cluster.encryption.key_ring import KeyRing, key_ring_of
 from trizone.cluster.net.transport import (
@@ -77,8 +80,13 @@ class AutoAdmin:
         random: RandomSource | None = None,
         storage: ObjectStorage | None = None,
         key_ring: KeyRing | None = None,
+        *,
+        lazy_partitions: bool = False,
     ) -> None:
-        """Without a `key_ring` it has that of its settings. Raises SettingsError."""
+        """Without a `key_ring` it has that of its settings. Raises SettingsError.
+
+        `lazy_partitions` is only for a cluster in a single process, whose nodes cannot fail one by one unasked.
+        """
         self._settings = settings
         self._transport = transport
         self._random = random or SystemRandom()
@@ -104,6 +112,9 @@ class AutoAdmin:
         self._periodic += [*capacity_tasks(self.admission, settings, clock), *self.splits.tasks, *self.archive.tasks]
         self._events = EventLog()
         self._periodic += [self._tables.drop_remains, lambda _: self._record_events(clock.wall())]
+        if lazy_partitions:
+            self._tables.creates_lazy_partitions = True
+            self._periodic.append(lambda catalog: with_followers(catalog, outgrown(self.topology, self._control.view)))
         self._users = Users(self._control, self._adoption)
         self._rows = RowRelay(self._control, self._adoption, transport, clock)
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
@@ -211,6 +222,18 @@ class AutoAdmin:
     def _record_events(self, wall: float) -> None:
         names = {id_: node.name for id_, node in self.topology.nodes.items()}
         self._events.observe(names, self.topology.partitions, self._control.view, self._control.now(), wall)
+
+    async def add_followers(self, *, for_good: bool) -> None:
+        """Order followers for all lazy partitions. With `for_good`, later tables begin with theirs."""
+        self._tables.creates_lazy_partitions &= not for_good
+        await self._control.change(
+            lambda catalog: with_followers(catalog, where(catalog.topology.partitions, Partition.is_lazy))
+        )
+
+    async def clear(self) -> bool:
+        """Remove all tables at once if that leaves the catalog of a new cluster, and return whether it did."""
+        topology = await self._control.change(without_any_table)
+        return not topology.tables and is_clearable(topology)
 
     # --- leadership ---
 

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import ipaddress
 import os
-from collections.abc import Awaitable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from importlib import import_module
 
@@ -99,12 +99,14 @@ class Router:
         image_start: str = "",
         unlock: Unlock | None = None,
         replies: UnsentReplies | None = None,
+        add_followers: Callable[[bool], Awaitable[None]] | None = None,
     ) -> None:
         """`keyring` decrypts the secrets of the catalog's users. `known_keys` come from the credentials file.
 
         A `lazy` router imports an operation or a job's code when it first needs it, which delays other requests.
         `image_start` is how the container image started it, if it did (`cluster.runtime.image`).
         `replies` are those of another HTTP server that adds requests to `queue`.
+        `add_followers(for_good)` completes a single process's lazy partitions before a fault or an operator meets them.
         """
         self._settings = settings
         self._fault_agent = FaultAgent(settings, transport)
@@ -128,7 +130,10 @@ class Router:
             known_keys += (cache_user(settings.cache_secret_access_key),)
         self._tasks, self._background = Tasks(), Tasks()
         self.guard = self._make_guard(keyring, known_keys, real_clock(clock))
-        self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, operations, clock, transport)
+        before_fault = None if add_followers is None else partial(add_followers, True)
+        self.faults = RouterFaults(
+            self._fault_agent, self.catalog, self.executor, operations, clock, transport, before_fault
+        )
         storage = storage or ConfiguredStorage(settings)
         self._storage, self._random = storage, random
         unlock = unlock or unlock_with(settings, clock, random)
@@ -155,8 +160,10 @@ class Router:
             self.guard,
             has_role=bool(settings.tls_certificate),
         )
-        statuses = status_routes(settings, transport, self.catalog, self._file_users)
-        routes = (self.faults.route, self.hot_keys.route, trigger_route(self.triggers), *statuses, *commands)
+        of_operators = [*status_routes(settings, transport, self.catalog, self._file_users), *commands]
+        if add_followers is not None:
+            of_operators = [route.after(partial(add_followers, False)) for route in of_operators]
+        routes = (self.faults.route, self.hot_keys.route, trigger_route(self.triggers), *of_operators)
         keeps_root = image_start in ("", PLAIN) and settings.root_status == 200
         self._gateway = Gateway(
             apis,

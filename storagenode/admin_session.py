@@ -84,7 +84,7 @@ class AdminSession:
         tasks.restarting("report_timer", self._tick)
         try:
             async for update in updates:
-                if update.removed_tables and not update.tables:
+                if update.removed_tables and update.partitions and not update.tables:
                     await asyncio.sleep(DELETION_PAUSE_SECONDS)
                 on_update(update)
                 self._updated_at = self._clock.boottime()

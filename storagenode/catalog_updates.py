@@ -7,7 +7,7 @@ import logging
 from dataclasses import replace
 
 from trizone.cluster.catalog import convert
-from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, Topology, UpdateRefused
+from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, Partition, Topology, UpdateRefused
 from trizone.cluster.wire import common_pb2
 from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.capacity.meters import Meters
@@ -67,15 +67,26 @@ class CatalogUpdates:
         self._catalog.gap = False
         if topology is self._catalog.topology:
             return
-        may_wait = _may_wait(change, self._catalog.topology)
+        before = self._catalog.topology
+        self._open_redefined(change)
         self._catalog.topology = topology
         self._meters.follow(topology)
         self.follow(change)
+        if _is_only_lazy(change, before):
+            return
         self._is_concerned |= self._concerns(change)
-        if not may_wait:  # in this turn of the loop: the drops that `follow` has started wait for this save
+        if not _may_wait(change, before):  # in this turn of the loop: the drops of `follow` wait for this save
             self._save_and_report()
         elif self._later is None:
             self._later = asyncio.get_running_loop().call_later(LATER_SECONDS, self._save_and_report)
+
+    def _open_redefined(self, change: CatalogUpdate) -> None:
+        """Open the lazy replicas of tables whose schema is about to change, so that they go through every version."""
+        topology = self._catalog.topology
+        for record in change.tables:
+            if (known := topology.table(record.table.id)) and known.schema_version < record.table.schema_version:
+                for partition in filter(Partition.is_lazy, topology.partitions_of(known.id)):
+                    self._registry.find_or_open(partition.id)
 
     def _save_and_report(self) -> None:
         if self._later is not None:
@@ -108,6 +119,8 @@ class CatalogUpdates:
             self._registry.follow(partition, self._catalog.topology)
             if partition.split is not None and (hosted := self._replicas.get(partition.id)) is not None:
                 self._coordinator.consider(hosted)
+        for removed in change.removed_partitions:
+            self._registry.drop_lazy(removed)
         for record in change.tables:
             for hosted in self._replicas_of(record.table.id):
                 hosted.want_schema(record.table)
@@ -128,6 +141,12 @@ class CatalogUpdates:
                 "node %s was removed from the cluster: stop it; with an empty data directory it joins as a new node",
                 place.name,
             )
+
+
+def _is_only_lazy(change: CatalogUpdate, before: Topology) -> bool:
+    """Whether it only adds or removes lazy partitions. Nobody waits for its report, or will need a saved copy."""
+    partitions = *change.partitions, *map(before.partition, change.removed_partitions)
+    return bool(change.from_version and partitions) and all(each and each.is_lazy() for each in partitions)
 
 
 def _may_wait(change: CatalogUpdate, before: Topology) -> bool:

@@ -82,19 +82,21 @@ class NodeEvents:
     def role_changed(self, hosted: HostedReplica) -> None:
         """Report to auto-admin, and send a new leader's first beat now: strong reads need its lease."""
         self._reports.touch(hosted.partition_id)
-        if not (hosted.dropped or _is_being_founded(hosted)):
+        may_wait = hosted.is_lazy or _is_being_founded(hosted)
+        if not (hosted.dropped or may_wait):
             self._elections.after_surge(self._session.changed)
         if hosted.replica.role == "leader":
             self.elections_won += hosted.replica.epoch != hosted.led_epoch
             hosted.led_epoch = hosted.replica.epoch
             self._coordinator.consider(hosted)
-            if not _is_being_founded(hosted):
+            if not may_wait:
                 self._elections.beat_soon()
 
     def gone(self, hosted: HostedReplica) -> None:
         """Report that the replica's drop is complete."""
         self._reports.touch(hosted.partition_id)
-        self._elections.after_surge(self._session.changed)
+        if not hosted.is_lazy:
+            self._elections.after_surge(self._session.changed)
 
     def changed(self, hosted: HostedReplica) -> None:
         """Wake propagation to the table's indexes and other regions."""

@@ -114,6 +114,8 @@ class Seams:
     checkpoints: Schedule = field(default_factory=Schedule)
     restored_at_start_bytes: int = 32 << 20
     """Stores beyond this sum are restored while the node serves."""
+    lazy_partitions: bool = False
+    """Whether a lazy partition's replica opens at its first request. Only a cluster in a single process sets it."""
 
 
 class StorageNode:
@@ -321,8 +323,8 @@ class StorageNode:
             plain=self.plain,
             guard=self._guard,
         )
-        driver = MembershipDriver(parts, lambda: self.elections_won)
-        self._loops += [self.flusher.run, self.applier.run, driver.run]
+        self.memberships = MembershipDriver(parts, lambda: self.elections_won)
+        self._loops += [self.flusher.run, self.applier.run, self.memberships.run]
         self._loops.append(partial(bound_caches, replicas, lambda: self.flusher.flushed_bytes))
         self._loops += [self.elections.run_beats, self.elections.run_early_beats, self.elections.run_deadlines]
         return parts
@@ -379,6 +381,7 @@ class StorageNode:
             self._guard,
             self.replicas.touched,
             HealthFile(seams.disk, settings.data, self.space),
+            seams.lazy_partitions,
         )
         self._loops.append(partial(self._context.health_file.run, seams.executor))
         self._events: NodeEvents = NodeEvents(
@@ -419,7 +422,8 @@ class StorageNode:
             self.load, self.feeds.regions, self.feeds.indexes, archive, self.stream_waits, self.searches
         )
         writes = WriteHandler(clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes)
-        dispatcher = Dispatcher(replicas.get, self.splits.participants.expects, reads, writes, space, clock, self.load)
+        lazy, expects = self.registry if self._seams.lazy_partitions else None, self.splits.participants.expects
+        dispatcher = Dispatcher(replicas.get, expects, reads, writes, space, clock, self.load, lazy)
         self._endpoints: Endpoints = Endpoints(parts, self.reports, dispatcher, self.load, self.elections.disk_hangs)
         self._loops.append(pressure.run)
 

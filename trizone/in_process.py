@@ -449,7 +449,10 @@ class Cluster:
                 await self._stack.aclose()
 
     async def _replace_services(self) -> None:
-        """Stop any running services, delete their data, and start new ones in every region."""
+        """Start the services of every region without data. Running ones are cleared if possible, or else stopped."""
+        is_plain = self._all_services and not self._clock.offset and "triggers" not in vars(self)
+        if is_plain and await self._services.clear():
+            return
         await self._stack.aclose()
         if self._needs_key:
             from trizone.cluster.encryption.key_file import create_key_file
@@ -478,6 +481,7 @@ class Cluster:
                 "replicators": replicators,
             },
             clock=self._clock,
+            lazy_partitions=True,
             admin_settings=self._admin_settings,
             log_segment_bytes=LOG_SEGMENT_BYTES_MIN,  # allocating larger logs would take half of a start
             **self._node_settings,

@@ -23,6 +23,7 @@ from trizone.autoadmin.catalog.changes import (
     without_tombstones,
 )
 from trizone.autoadmin.catalog.key_changes import with_keys
+from trizone.autoadmin.catalog.lazy_partitions import may_be_lazy
 from trizone.autoadmin.catalog.left_targets import with_left_targets
 from trizone.autoadmin.catalog.record_changes import with_swapped_record
 from trizone.autoadmin.catalog.remains import with_remains, without_due_remains
@@ -66,6 +67,7 @@ class Tables:
         keys: TableKeyControl,
         levels: Levels,
     ) -> None:
+        self.creates_lazy_partitions = False
         self._levels = levels
         self._keys = keys
         self._archive = archive
@@ -120,7 +122,9 @@ class Tables:
             check_new_table(on_arrival, wanted)  # if the name has become free since, the table has got no keys
             self._keys.check_nodes(wanted)
             placements, *of_indexes = self._place(catalog, wanted, wanted.derived_indexes, with_table=True)
-            change = with_new_table(catalog, wanted, placements, of_indexes)
+            count = len(placements) + sum(map(len, of_indexes))
+            is_lazy = self.creates_lazy_partitions and may_be_lazy(catalog.topology, wanted, count)
+            change = with_new_table(catalog, wanted, placements, of_indexes, is_lazy=is_lazy)
             has_record = request.HasField("record")
             return with_swapped_record(catalog, record_from_wire(request.record), change) if has_record else change
 

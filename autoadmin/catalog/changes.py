@@ -144,13 +144,16 @@ def with_new_table(
     table: Table,
     placements: Sequence[Placement],
     index_placements: Sequence[Sequence[Placement]] = (),
+    *,
+    is_lazy: bool = False,
 ) -> CatalogChange:
     """Add a table in status CREATING, its partitions, and one internal table per derived index.
 
-    The indexes' partitions go to `index_placements`. The table becomes ACTIVE once all leaders serve. Raises ApiError.
+    The indexes' partitions go to `index_placements`. The table becomes ACTIVE once all leaders serve, or at once if
+    its partitions are lazy. Raises ApiError.
     """
     check_new_table(catalog.topology, table)
-    new = NewTables(catalog)
+    new = NewTables(catalog, is_lazy=is_lazy)
     table_id = new.take_id()
     made = msgspec.structs.replace(table, id=table_id, schema_version=1, status="CREATING", archived=False)
     made = made.with_derived(
@@ -165,7 +168,8 @@ def with_new_table(
 class NewTables:
     """Collects the tables and partitions that one change creates."""
 
-    def __init__(self, catalog: Catalog) -> None:
+    def __init__(self, catalog: Catalog, *, is_lazy: bool = False) -> None:
+        self._is_lazy = is_lazy
         self.version = catalog.topology.version + 1
         self._catalog = catalog
         self._counters = catalog.counters
@@ -180,12 +184,16 @@ class NewTables:
 
     def add(self, table: Table, placements: Sequence[Placement]) -> None:
         """Add a table, with an id from `take_id`, and its partitions."""
-        self._tables.append(CatalogTable(table, self.version))
+        self._tables.append(CatalogTable(_activated(table) if self._is_lazy else table, self.version))
         counters = self._counters
         for number, placement in enumerate(placements):
             first = counters.replica + 3 * number
-            replicas = tuple(ReplicaPlace(first + n, node.id, node.zone) for n, node in enumerate(placement.nodes))
-            assert len(replicas) == 3
+            assert len(placement.nodes) == 3
+            replicas = tuple(
+                ReplicaPlace(first + n, node.id, node.zone)
+                for n, node in enumerate(placement.nodes)
+                if node.id == placement.leader or not self._is_lazy
+            )
             leader = next(place.replica for place in replicas if place.node == placement.leader)
             self._partitions.append(
                 Partition(
@@ -360,12 +368,18 @@ def _tables_of(table: Table) -> set[int]:
 
 
 def drop_orders(topology: Topology, tables: Collection[int], version: int) -> tuple[Partition, ...]:
-    """Drop orders for the active and sealed partitions of these tables."""
+    """Drop orders for the active and sealed partitions of these tables, except lazy ones: see `lazy_ids`."""
     return tuple(
         replace(as_dropped(topology, partition), version=version)
         for table in sorted(tables)
         for partition in (*topology.partitions_of(table), *topology.sealed_partitions_of(table))
+        if not partition.is_lazy()
     )
+
+
+def lazy_ids(topology: Topology, tables: Collection[int]) -> tuple[int, ...]:
+    """The lazy partitions of these tables. They leave the catalog with their table, since their node is never away."""
+    return tuple(each.id for table in tables for each in topology.partitions_of(table) if each.is_lazy())
 
 
 def as_dropped(topology: Topology, partition: Partition) -> Partition:
@@ -468,7 +482,7 @@ def next_change(
         tables=tables,
         removed_tables=removed_tables,
         partitions=partitions,
-        removed_partitions=removed_partitions,
+        removed_partitions=(*removed_partitions, *lazy_ids(topology, removed_tables)),
         nodes=nodes,
         users=users,
         removed_users=removed_users,

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 import msgspec
 
-from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, drop_orders, next_change
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, drop_orders, lazy_ids, next_change
 from trizone.cluster.catalog.topology import CatalogTable, Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.settings import AutoAdminSettings
@@ -40,7 +40,8 @@ def with_remains(
     )
     partitions = (*drop_orders(topology, removed, update.version), *unsplit)
     tables = (CatalogTable(remains, update.version),)
-    return replace(deletion, update=replace(update, tables=tables, removed_tables=removed, partitions=partitions))
+    update = replace(update, removed_tables=removed, removed_partitions=lazy_ids(topology, removed))
+    return replace(deletion, update=replace(update, tables=tables, partitions=partitions))
 
 
 def without_due_remains(

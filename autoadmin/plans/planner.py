@@ -40,6 +40,7 @@ PARTITION_WRITE_UNITS = 1_000
 PARTITIONS_MIN_PROVISIONED = 3
 STEPS_MAX = 500
 """The most steps in one catalog change, which every process applies without a pause. The next plan has the others."""
+LAZY_BYTES_MAX, LAZY_ENTRIES_MAX = 256 << 10, 1_000
 
 _Zones = dict[str, list[NodePlace]]
 
@@ -80,6 +81,14 @@ def _replaced_nodes(situation: Situation) -> tuple[int, ...]:
     return tuple(sorted(situation.health.successors.keys() - holders(situation.topology)))
 
 
+def outgrown(topology: Topology, view: View) -> Iterator[Partition]:
+    """Yield the lazy partitions that need followers now: they are to split, or would take long to copy later."""
+    for partition in where(topology.partitions, Partition.is_lazy):
+        reports = view.reports(partition)
+        if partition.split or any(each.size > LAZY_BYTES_MAX or each.position > LAZY_ENTRIES_MAX for each in reports):
+            yield partition
+
+
 def plan_tables(topology: Topology, view: View) -> list[Action]:
     """Return the actions that record completed work: created tables, dropped replicas and backfilled indexes."""
     actions: list[Action] = []
@@ -101,6 +110,7 @@ def _tables_with_leaders(topology: Topology, view: View) -> frozenset[int]:
             any(report.serving and partition.replica(report.replica) for report in view.reports(partition))
             for table in (record.table.id, *(index.table for index in record.table.derived_indexes))
             for partition in topology.partitions_of(table)
+            if not partition.is_lazy()
         )
     )
 

@@ -107,7 +107,7 @@ class Situation:
 
     @property
     def unsteady(self) -> list[Partition]:
-        """The partitions in use that are not `steady`, in order of id."""
+        """The partitions in use that are neither `steady` nor lazy, in order of id."""
         return self._steady_and_unsteady[1]
 
     @cached_property
@@ -129,7 +129,7 @@ class Situation:
                 ):
                     steady[leader.node].append(partition)
                     continue
-            if partition.state is not PartitionState.DROPPED:
+            if partition.state is not PartitionState.DROPPED and not partition.is_lazy():
                 unsteady.append(partition)
         return steady, sorted(unsteady, key=lambda partition: partition.id)
 

@@ -72,7 +72,7 @@ class SplitTriggers:
 
     def _is_ready(self, situation: Situation, partition: Partition) -> bool:
         """Repairs and moves go first. A silent replica that is no member would have no part in the children."""
-        led = situation.seen.leader_report(partition) is not None
+        led = partition.is_lazy() or situation.seen.leader_report(partition) is not None
         is_changing = situation.is_under_way(partition) or situation.awaits_return(partition)
         return led and partition.id not in self._ordered_at and not is_changing
 

@@ -27,6 +27,15 @@ class AdminRoute(NamedTuple):
         path, target = self.path.encode(), request.target
         return request.method in self.methods and (target.startswith(path) if self.is_prefix else target == path)
 
+    def after(self, prepare: Callable[[], Awaitable[None]]) -> AdminRoute:
+        """Return the same route, which first awaits `prepare`."""
+
+        async def serve(request: HttpRequest) -> bytes:
+            await prepare()
+            return await self.serve(request)
+
+        return self._replace(serve=serve)
+
 
 def refuse_web_pages(request: HttpRequest, action: str) -> None:
     """Raise ApiError for a browser. It adds Origin to all but GET and HEAD, even for the page's own host."""

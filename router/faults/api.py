@@ -7,8 +7,9 @@ they arrive here in `RouterFaults.apply`.
 
 from __future__ import annotations
 
+import asyncio
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -35,7 +36,6 @@ from trizone.router.admin.routes import AdminRoute, refuse_web_pages
 from trizone.router.api import Operation, Planner
 from trizone.router.catalog import RouterCatalog
 from trizone.router.faults.events import InjectedEvents
-from trizone.router.faults.indexes import await_indexes
 from trizone.router.faults.injection import FaultTarget, FaultyRequest
 from trizone.router.faults.leaders import find_leader
 from trizone.router.faults.matching import TABLE_CHANGES
@@ -44,6 +44,7 @@ from trizone.router.faults.transitions import TableTransitions
 from trizone.router.faults.triggers import BatchFaults
 from trizone.router.faults.validation import check_fault
 from trizone.router.http.messages import HttpRequest
+from trizone.router.reads.index_catch_up import let_indexes_catch_up
 
 COMMAND_TIMEOUT_S: Final = 60.0
 _TARGET: Final = re.compile(PATH.encode() + rb"(?:/([0-9]{1,18}))?")
@@ -65,7 +66,10 @@ class RouterFaults:
         operations: Mapping[str, Operation],
         clock: Clock,
         transport: Transport,
+        add_followers: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
+        """`add_followers` is awaited before a fault that acts on storage nodes, in a cluster with lazy partitions."""
+        self._add_followers = add_followers
         self._clock = clock
         self._transport = transport
         self.active = False
@@ -115,8 +119,11 @@ class RouterFaults:
         await self._catalog.refresh()
         topology = self._catalog.topology
         check_fault(fault, topology, self._operations, self._catalog.regions)
-        if fault.kind == "stale-index":
-            await await_indexes(fault, self._catalog, self._executor)
+        if self._add_followers is not None and fault.kind not in REQUEST_KINDS:
+            await self._add_followers()
+        if fault.kind == "stale-index":  # it is to hide only later writes
+            tables = filter(None, map(self._catalog.find, [fault.table] if fault.table else topology.table_names()))
+            await asyncio.gather(*(let_indexes_catch_up(table, self._executor) for table in tables))
         elif fault.kind == "split-shards":
             await split_shards(fault, self._catalog)
         elif fault.kind in STOP_KINDS and fault.node is None:  # the other processes look only at the node

@@ -20,6 +20,8 @@ class Feed:
     def __init__(self, hosted: HostedReplica, reader: Reader) -> None:
         self.hosted = hosted
         self.reader = reader
+        self.is_deferred = False
+        """Whether the feed reads nothing until somebody needs its changes, or the loop's next tick."""
 
     @property
     def confirmed(self) -> int:

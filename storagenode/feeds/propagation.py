@@ -41,6 +41,8 @@ FILL_WAITING_ROWS_MAX = 1_000
 """The backfill pauses while more rows than this are queued, to leave room for writes."""
 CHECKPOINT_ITEMS = 32
 """Checkpoints are this frequent because a follower need not store a change that it applies with its checkpoint."""
+DEFERRED_BYTES_MAX = 64 << 10
+"""A lazy partition of up to this size feeds only the indexes that are read. The others catch up within milliseconds."""
 
 
 class IndexLag(NamedTuple):
@@ -92,6 +94,7 @@ class IndexSender(Feed):
         self._partitions: Sequence[Partition] = ()  # the index's partitions, for which the queue is routed
         self._waits = IndexWaits()
         self._began_at = hosted.partition.applied.position  # the log position at which this sender took over
+        self.is_deferred = hosted.is_lazy and index.status == "ACTIVE"
 
     @property
     def confirmed(self) -> int:
@@ -100,6 +103,8 @@ class IndexSender(Feed):
 
     def wants(self) -> int | None:
         """Return the position after which to read, or None if the queue is full or the index has no partitions."""
+        if self.is_deferred and self.hosted.is_lazy and self.hosted.store.space().live <= DEFERRED_BYTES_MAX:
+            return None
         if self._queue.is_full or not self._requests.topology.partitions_of(self.index_table):
             return None
         return self._queue.read_to
@@ -138,6 +143,7 @@ class IndexSender(Feed):
         """
         # The previous leader's cursor may have passed a change whose replacement only this leader delivers.
         position = max(wait.position or self.hosted.partition.applied.position, self._began_at)
+        self.is_deferred = False
         self._waits.add(position, wait.wait_ms / 1000, responder)
         self._loop.wake(self.hosted)
 

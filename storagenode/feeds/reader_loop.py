@@ -217,6 +217,8 @@ class ReaderLoop:
     def tick(self, hosted: HostedReplica) -> None:
         """Checkpoint all progress, and schedule the partition for feeds that send by time."""
         if (led := self._open(hosted)) is not None:
+            for each in led.readers.values():
+                each.feed.is_deferred = False
             self._checkpoint(hosted, led)
             self.wake(hosted)
 
@@ -288,8 +290,8 @@ class ReaderLoop:
             return
         if reader.feed.filled:
             reader.filled = True
-            # Nobody waits for the backfill of a table that the catalog still lists as CREATING.
-            if hosted.wanted_schema is None or hosted.wanted_schema.status != "CREATING":
+            # Nobody waits for the backfill of an index that was created with its table.
+            if hosted.wanted_schema is None or hosted.wanted_schema.schema_version > 1 or hosted.wanted_schema.replicas:
                 self._report()
         elif not fill.done and reader.fill_entry <= hosted.partition.applied.position:
             now = self._clock.boottime()

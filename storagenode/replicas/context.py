@@ -51,6 +51,7 @@ class ReplicaContext:
     touched: set[int]
     """`ReplicaDirectory.touched`."""
     health_file: HealthFile
+    lazy_partitions: bool = False
 
     @property
     def short_of_space(self) -> bool:

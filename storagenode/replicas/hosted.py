@@ -430,6 +430,11 @@ class HostedReplica:
         return self.replica.may_write() and self.partition.schema is not None and self.health.serves
 
     @property
+    def is_lazy(self) -> bool:
+        """Whether this is the one replica of a lazy partition, which no follower has joined yet."""
+        return self._context.lazy_partitions and len(self.replica.membership.members) == 1
+
+    @property
     def feeds_readers(self) -> bool:
         """Whether this replica leads, and an index, a region or the archive follows its changes."""
         return self.replica.role == "leader" and bool(self.partition.readers.positions)

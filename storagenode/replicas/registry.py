@@ -1,7 +1,7 @@
 """A node's replicas: recovered from disk at the start, then opened and dropped as the catalog orders.
 
 Absence from the catalog never drops a replica. That takes an order that names the partition, replica and membership
-version, and the store goes to the trash first.
+version, and the store goes to the trash first. The lazy partitions of a single process are the one exception.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from trizone.replication.contact import NodeContact
 from trizone.replication.effects import FIRST_EPOCH, HardState
 from trizone.replication.lease import NEVER
 from trizone.replication.log import LogSummary
-from trizone.replication.membership import UNKNOWN, Member, Membership
+from trizone.replication.membership import UNKNOWN, Membership
 from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
@@ -29,8 +29,15 @@ from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.membership_steps import may_drop
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.orders import (
+    Origin,
+    first_hard_state,
+    founders,
+    is_being_created,
+    is_log_only,
+    is_to_go,
+)
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
@@ -41,27 +48,12 @@ from trizone.storagenode.storage.snapshot_recovery import founding_membership, l
 from trizone.storagenode.storage.stop_files import discard_unsynced
 from trizone.storagenode.storage.store import Store, StoreBroken, StoreError
 
-FIRST_VERSION = 1
-"""The version of a partition's initial membership."""
-
 OPENS_PER_TURN = 32
 """A node that returns may open thousands of replicas. Heartbeats must pass between them."""
 STOP_CHECKPOINTS_S = 2.0
 """How long a clean stop takes checkpoints. Each costs more than the store's sync, which is all that the stop needs."""
 
 _log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True, slots=True)
-class _Origin:
-    """A replica's initial state: empty, or recovered from the log."""
-
-    membership: Membership
-    hard_state: HardState
-    log: LogSummary
-    is_new: bool
-    log_only: bool = False
-    doubt_seconds: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,8 +108,8 @@ class Replicas:
         membership = founding_membership(found)
         place = topology.partition(found.partition)
         log_only = any(each.is_log_only(found.replica) for each in [membership, *dict(summary.memberships).values()])
-        log_only = log_only or _is_log_only(place, found.replica)
-        origin = _Origin(
+        log_only = log_only or is_log_only(place, found.replica)
+        origin = Origin(
             membership, found.hard_state, summary, is_new=False, log_only=log_only, doubt_seconds=doubt_seconds
         )
         if log_only:
@@ -197,8 +189,12 @@ class Replicas:
 
     def follow(self, partition: Partition, topology: Topology) -> None:
         """Open or drop this partition's replica as the catalog requires."""
-        place = self._place(partition)
         hosted = self._hosted.get(partition.id)
+        if hosted is None and self._context.lazy_partitions and partition.began_lazy():
+            if partition.is_lazy():
+                return
+            hosted = self.find_or_open(partition.id)
+        place = self._place(partition)
         for member in partition.replicas if place is not None or hosted is not None else ():
             self._peers.meet(member.node)
         if hosted is not None:
@@ -208,12 +204,45 @@ class Replicas:
                 hosted.want_schema(table)
         if partition.id in self._changing:
             return
-        if hosted is not None and _is_to_go(hosted, partition, place):
+        if hosted is not None and is_to_go(hosted, partition, place):
             self._changing[partition.id] = hosted.replica.replica
             self._context.tasks.essential(self._drop(hosted))
         elif hosted is None and place is not None and self._is_to_open(partition, place):
             self._changing[partition.id] = place.replica
             self._context.tasks.essential(self._open(partition, place))
+
+    def is_unused(self, partition_id: int) -> bool:
+        """Return whether this node is the only founder of the partition, and has never opened its replica."""
+        partition = self._topology().partition(partition_id)
+        if partition is None or partition.state is not PartitionState.ACTIVE or not partition.began_lazy():
+            return False
+        is_founder = (place := self._place(partition)) is not None and place.replica == partition.first_leader
+        return is_founder and not self._stores.has_begun(partition_id, partition.first_leader)
+
+    def find_or_open(self, partition_id: int) -> HostedReplica | None:
+        """Return this node's replica. One that `is_unused` is opened, and serves at once."""
+        if partition_id in self._hosted or partition_id in self._changing or not self.is_unused(partition_id):
+            return self._hosted.get(partition_id)
+        partition = self._topology().partitions[partition_id]
+        place, table = self._place(partition), self._topology().tables[partition.table].table
+        assert place is not None
+        origin = self._log_opening(partition, place, founders(partition))
+        hosted = self._add(
+            partition_id, place.replica, partition, origin, self._stores.begin(partition_id, place.replica)
+        )
+        self.young.add(hosted)
+        hosted.want_schema(table)
+        hosted.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
+        # These entries hold only the schema, and the flush that a write waits for includes them.
+        hosted.log_flushed(hosted.replica.last_position, FIRST_EPOCH)
+        hosted.applying.flush()
+        return hosted
+
+    def drop_lazy(self, partition: int) -> None:
+        """Drop the replica of a lazy partition that has left the catalog, if it was ever opened."""
+        if (hosted := self._hosted.get(partition)) is not None and hosted.is_lazy and partition not in self._changing:
+            self._changing[partition] = hosted.replica.replica
+            self._context.tasks.essential(self._drop(hosted))
 
     def follow_again(self, partitions: Iterable[int]) -> None:
         """As `follow`, with the newest records of these partitions."""
@@ -255,7 +284,7 @@ class Replicas:
             log.append_membership(partition, child.position, child.membership.encode())
             await self._flushed(store)
             summary = LogSummary(child.position, ((child.epoch, child.position),), child.position + 1)
-            origin = _Origin(child.membership, child.hard_state, summary, is_new=True)
+            origin = Origin(child.membership, child.hard_state, summary, is_new=True)
             hosted = self._add(partition, child.replica, self._topology().partition(partition), origin, store)
             self._peers.opened(hosted)
             self._events.role_changed(hosted)
@@ -274,24 +303,17 @@ class Replicas:
     async def _open(self, partition: Partition, place: ReplicaPlace) -> None:
         await self._opening.take()
         founds = place.replica in partition.founders and not partition.parent  # a child never begins empty
-        membership = _founders(partition) if founds else UNKNOWN
         store: Store | None = MemoryStore() if place.log_only else None
-        if store is None and not (founds and self._may_begin_in_memory(partition.id, place.replica)):
+        is_small = founds or partition.began_lazy()
+        if store is None and not (is_small and self._may_begin_in_memory(partition.id, place.replica)):
             store = await self._opened(partition.id, place.replica)
             if store is None:
                 await asyncio.sleep(RETRY_SECONDS)
                 self._changed(partition.id)  # tries again, unless the catalog has withdrawn the replica
                 return
-        log = self._context.log
-        log.open_partition(partition.id, place.replica)
-        hard_state = _first_hard_state(partition, place)
-        if hard_state.epoch:  # before the membership, without which a replica does not campaign
-            log.append_hard_state(partition.id, hard_state)
-        if founds:
-            log.append_membership(partition.id, 0, membership.encode())
+        origin = self._log_opening(partition, place, founders(partition) if founds else UNKNOWN)
         await self._flushed(store)  # or it could open as new after a crash, and lead or promise a second time
         topology = self._topology()  # changes of the table alone did not reach this replica while it opened
-        origin = _Origin(membership, hard_state, LogSummary(), is_new=True, log_only=place.log_only)
         opened = self._stores.begin(partition.id, place.replica) if store is None else store
         hosted = self._add(partition.id, place.replica, partition, origin, opened)
         if store is None:
@@ -299,12 +321,22 @@ class Replicas:
         if (table := topology.table(partition.table)) is not None:
             hosted.want_schema(table)
         self._peers.opened(hosted)
-        if hard_state.epoch and _is_being_created(partition, topology):  # a recovered replica may have led already
+        if origin.hard_state.epoch and is_being_created(partition, topology):  # a recovered one may have led already
             hosted.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
         elif founds and partition.preferred_leader in (0, place.replica):
             hosted.perform(hosted.replica.elections.start_election(self._context.clock.boottime()))
         self._events.role_changed(hosted)
         self._changed(partition.id)
+
+    def _log_opening(self, partition: Partition, place: ReplicaPlace, membership: Membership) -> Origin:
+        """Append a new replica's first records to the log, and return its initial state."""
+        log, hard_state = self._context.log, first_hard_state(partition, place)
+        log.open_partition(partition.id, place.replica)
+        if hard_state.epoch:  # before the membership, without which a replica does not campaign
+            log.append_hard_state(partition.id, hard_state)
+        if membership is not UNKNOWN:
+            log.append_membership(partition.id, 0, membership.encode())
+        return Origin(membership, hard_state, LogSummary(), is_new=True, log_only=place.log_only)
 
     def _may_begin_in_memory(self, partition: int, replica: int) -> bool:
         """Otherwise `_opened` waits for space, or checks what an earlier run has left."""
@@ -382,7 +414,7 @@ class Replicas:
                 await self._drop(child)
 
     def _add(
-        self, partition_id: int, replica_id: int, partition: Partition | None, origin: _Origin, store: Store
+        self, partition_id: int, replica_id: int, partition: Partition | None, origin: Origin, store: Store
     ) -> HostedReplica:
         nodes = {} if partition is None else {member.replica: member.node for member in partition.replicas}
         nodes[replica_id] = self._node
@@ -434,47 +466,3 @@ def _log_lost(partition: int, evidence: str) -> LogBroken:
     return LogBroken(
         f"the log holds nothing of partition {partition}, but {evidence}, so that the log is lost: {LogCorrupt.REMEDY}"
     )
-
-
-def _is_to_go(hosted: HostedReplica, partition: Partition, place: ReplicaPlace | None) -> bool:
-    """Whether a drop order names this replica and the replica's log does not contradict it.
-
-    When a whole partition is dropped, only the committed membership counts, as reported to auto-admin. A pending change
-    may have no quorum left to commit it.
-    """
-    replica = hosted.replica
-    held, agreed = replica.membership, replica.committed_membership
-    if partition.state is PartitionState.DROPPED:
-        version = partition.membership_version
-        return place is not None and place.replica == replica.replica and version >= agreed.version
-    return any(
-        order.replica == replica.replica and may_drop(replica.replica, held, agreed, order.membership_version)
-        for order in partition.dropping
-    )
-
-
-def _first_hard_state(partition: Partition, place: ReplicaPlace) -> HardState:
-    """Every founder begins with a vote for the first leader, so no other replica can win that epoch."""
-    if partition.first_leader and place.replica in partition.founders:
-        return HardState(FIRST_EPOCH, partition.first_leader)
-    return HardState(0, 0)
-
-
-def _is_being_created(partition: Partition, topology: Topology) -> bool:
-    """Later, a founder without a log record may have lost its log, and only an election would show that."""
-    table = topology.table(partition.table)
-    if table is not None and table.index_of:
-        table = topology.table(table.index_of)
-    return table is not None and table.status == "CREATING"
-
-
-def _founders(partition: Partition) -> Membership:
-    """The first voters, and where they were."""
-    places = [place for place in partition.replicas if place.replica in partition.founders]
-    members = tuple(Member(place.replica, place.node, place.log_only) for place in places)
-    return Membership(partition.founders, FIRST_VERSION, members)
-
-
-def _is_log_only(partition: Partition | None, replica: int) -> bool:
-    place = None if partition is None else partition.replica(replica)
-    return place is not None and place.log_only

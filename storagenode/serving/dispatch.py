@@ -17,6 +17,7 @@ from trizone.cluster.requests.older_writes import requests_of
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.requests import Responder, RouterConnection
 from trizone.storagenode.serving.backlog import QueuedRequest
 from trizone.storagenode.serving.load import ServingLoad
@@ -56,8 +57,13 @@ class Dispatcher:
         space: DiskSpace,
         clock: Clock,
         load: ServingLoad,
+        lazy: Replicas | None = None,
     ) -> None:
-        """`find(partition)` returns this node's replica, and `is_opening(partition)` whether it will soon have one."""
+        """`find(partition)` returns this node's replica, and `is_opening(partition)` whether it will soon have one.
+
+        `lazy` opens the replicas of lazy partitions, in a cluster that has them.
+        """
+        self._lazy = lazy
         self._is_opening = is_opening
         self._find = find
         self._reads = reads
@@ -84,9 +90,9 @@ class Dispatcher:
             hosted, kind = find(request.partition), kind_of(request)
             if kind is _READ_STREAM and request.read_stream.wait_ms:
                 long_polls += 1
-            if hosted is None:
-                self._refuse_missing(responder)
-            elif (
+            if hosted is None and (hosted := self._open_or_answer(responder)) is None:
+                continue
+            if (
                 kind.is_bulk(getattr(request, kind.field))
                 or connection.is_congested
                 or now() > turn_ends_at
@@ -102,6 +108,16 @@ class Dispatcher:
         self._load.requests += calls - long_polls  # idle stream consumers are no load
         if batch.cancelled:
             connection.backlog.cancel(batch.cancelled)
+
+    def _open_or_answer(self, responder: Responder) -> HostedReplica | None:
+        """Open the missing replica of a lazy partition, unless only its counts are wanted. Refuse other requests."""
+        request, hosted = responder.request, None
+        wants_counts = request.HasField("statistics") and not request.statistics.ByteSize()
+        if self._lazy is not None and wants_counts and self._lazy.is_unused(request.partition):
+            responder.statistics(storage_pb2.StatisticsReply())
+        elif self._lazy is None or (hosted := self._lazy.find_or_open(request.partition)) is None:
+            self._refuse_missing(responder)
+        return hosted
 
     def _defer(self, responder: Responder, size: int = 0) -> None:
         """Queue a request of `size` bytes in the backlog, or those of its calls that are still unanswered."""

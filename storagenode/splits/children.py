@@ -12,7 +12,8 @@ from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.registry import FIRST_VERSION, ChildLog, Replicas
+from trizone.storagenode.replicas.orders import FIRST_VERSION
+from trizone.storagenode.replicas.registry import ChildLog, Replicas
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch
 from trizone.storagenode.storage import layout

@@ -143,6 +143,7 @@ class SplitCoordinator:
         replica = hosted.replica
         if (
             replica.membership.learners
+            or hosted.is_lazy
             or not replica.reconfiguration.may_change()
             or replica.replica not in replica.membership.voters
         ):

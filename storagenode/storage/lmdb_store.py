@@ -158,7 +158,7 @@ class LmdbStore:
 
     def row(self, key: bytes) -> bytes | None:
         """Return the value of a row of any kind by its full store key, or None."""
-        if tallies.is_tallied(key):
+        if tallies.is_tallied(key) and isinstance(self._environment, Environment):  # only a disk hides rows
             self._read(partial(tallies.require_group, key=key))
         value = self._environment.get(key, self._verifier_for(key))
         return self.keys.decrypt(key, value) if self.encrypted else value
@@ -175,7 +175,10 @@ class LmdbStore:
         self, read: Callable[[Transaction], Generator[Row, None, None]], low: bytes, high: bytes
     ) -> Generator[Row, None, None]:
         """Yield the rows of `read`, checked for completeness against their tallies, and decrypted."""
-        rows = self._environment.scan(lambda reading: tallies.complete_rows(reading, read(reading), low, high))
+        if isinstance(self._environment, MemoryEnvironment):
+            rows = self._environment.scan(read)
+        else:
+            rows = self._environment.scan(lambda reading: tallies.complete_rows(reading, read(reading), low, high))
         return self.keys.decrypt_all(rows) if self.encrypted else rows
 
     def _read(self, read: Callable[[Transaction], T]) -> T:

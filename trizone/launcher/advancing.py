@@ -74,7 +74,7 @@ async def _leader(services: Services, partition: int) -> tuple[StorageNode, Host
     while record := (topology := services.router.catalog.topology).partition(partition):
         table = topology.table(record.table)
         for node in services.running_nodes:
-            if (hosted := node.hosted(partition)) is None:
+            if (hosted := node.registry.find_or_open(partition)) is None:
                 continue
             if table is None or hosted.locked:
                 return None

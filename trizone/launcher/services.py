@@ -32,6 +32,7 @@ from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, Rout
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
+from trizone.launcher.followers import await_followers
 from trizone.router.access.credentials import KnownKey
 from trizone.router.http.buffers import UnsentReplies
 from trizone.router.service import Router
@@ -77,13 +78,18 @@ class Services:
         admin_settings: Mapping[str, Any] | None = None,
         clock: Clock | None = None,
         replies: UnsentReplies | None = None,
+        lazy_partitions: bool = False,
         **node_settings: Any,
     ) -> None:
         """`node_settings` and `router_settings` override defaults. `auto_admins` is 1 or 3.
 
         Clusters of several regions share a `network`, and each starts a replicator with the settings in `replicator`,
         mainly `peers`. `credentials` are an admin's access key and secret; with them, requests must be signed.
+        `lazy_partitions` has no effect with several regions or auto-admins, or if index reads wait less than usual.
         """
+        is_simple = replicator is None and auto_admins == 1 and "index_wait_seconds" not in (router_settings or {})
+        self._is_lazy = lazy_partitions and is_simple
+        self._adding_followers = asyncio.Lock()
         self._region = region
         self._folder = folder
         of_keys = {name: value for name, value in (router_settings or {}).items() if name in KEY_SETTINGS}
@@ -136,6 +142,21 @@ class Services:
         await self.faults.close()
         await self._stack.aclose()
 
+    async def add_followers(self, for_good: bool = False) -> None:
+        """Give all lazy partitions their three replicas, and with `for_good` all later ones too. Raises ApiError."""
+        async with self._adding_followers:
+            if self._is_lazy:
+                await self.auto_admin.add_followers(for_good=for_good)
+                await await_followers(lambda: self.auto_admin.topology, lambda: self.running_nodes)
+                self._is_lazy = not for_good
+
+    async def clear(self) -> bool:
+        """Empty an idle cluster that has served only small tables. Return False if it must be replaced instead."""
+        is_idle = self._is_lazy and self.faults.is_unused and not self.router.executor.outstanding
+        if not (is_idle and self.auto_admin.serving and await self.auto_admin.clear()):
+            return False
+        return await self.router.catalog.wait_for(*self.auto_admin.topology.at)
+
     async def kill(self, name: str) -> None:
         """Stop a storage node without a handover or a clean shutdown, unless it is down. Raises ValueError."""
         self._index_of(name)
@@ -175,6 +196,7 @@ class Services:
         """An ApiError in the block becomes a ValueError, or a CommandError if auto-admin is unavailable."""
         async with AsyncExitStack() as stack:
             try:
+                await self.add_followers()
                 admin = AdminClient(self._transport(stack), self._admin_addresses)
                 yield AdminConnection(admin, Topology(self._cluster_id), SystemRandom())
             except ApiError as error:
@@ -243,7 +265,7 @@ class Services:
         transport, executor = self._transport(stack), InlineExecutor()
         make = partial(AutoAdmin, settings, MemoryState(), transport, executor, self._clock, self._random)
         members, index = self.auto_admins, len(self.auto_admins)
-        members.append(make())
+        members.append(make(lazy_partitions=self._is_lazy))
         stack.push_async_callback(lambda: members[index].stop())
         await members[index].start(self.faults.handlers)
 
@@ -255,7 +277,7 @@ class Services:
                     _log.exception("auto-admin failed, and starts again")
                 await members[index].stop()
                 await asyncio.sleep(RESTART_S)
-                members[index] = make()
+                members[index] = make(lazy_partitions=self._is_lazy)
                 await members[index].start(self.faults.handlers)
 
         self._tasks.restarting("auto_admin", restart_if_it_fails)
@@ -292,6 +314,7 @@ class Services:
             log_executor=InlineExecutor(),
             executor=self._executor(stack, zone),
             ring=ring,
+            lazy_partitions=self._is_lazy,
         )
         node = StorageNode(settings, seams)
         await node.start()
@@ -322,6 +345,7 @@ class Services:
             known_keys=self._known_keys,
             lazy=True,
             replies=self._replies,
+            add_followers=self.add_followers,
         )
         stack.push_async_callback(router.stop)
         await router.start(shared=False)

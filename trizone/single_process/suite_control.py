@@ -133,7 +133,7 @@ class _SuiteCommands:
 
     async def _tables(self) -> list[tuple[Tenant, dict[str, str]]]:
         found = []
-        for tenant in self._tenants:
+        for tenant in (each for each in self._tenants if not each.is_idle):
             with suppress(ApiError):  # its seed has failed
                 found.append((tenant, await tenant.tables()))
         return found

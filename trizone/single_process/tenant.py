@@ -52,6 +52,8 @@ class Tenant:
         self.owner = owner
         self.seeded: set[str] = set()
         """The ids of the tables that the seed has created."""
+        self.is_idle = False
+        """Whether it was cleared, and nobody has asked for it since."""
         self._options = options
         self._due: Prepare | None = None
         self._services: Services | None = None
@@ -101,6 +103,15 @@ class Tenant:
             await catalog.changes.delete_table(name)
         self._due = prepare
 
+    async def clear(self) -> bool:
+        """Delete all data, which is much quicker than a new start. Return False if only a new start would do."""
+        if self._services is None or self._failure is not None or self._unanswered:
+            return False
+        if self.is_idle:
+            return True
+        self.is_idle, self.seeded, self._due = True, set(), None
+        return await self._services.clear()
+
     async def close(self) -> None:
         """Stop the cluster and remove its data."""
         self._failure = unavailable("The test server was reset or stopped during this request")
@@ -119,6 +130,7 @@ class Tenant:
                 self._stack.enter_context(temporary_folder()),
                 clock=clock,
                 replies=replies,
+                lazy_partitions=True,
                 router_settings=options.router_values | ({"account_id": key} if re.fullmatch("[0-9]{12}", key) else {}),
                 admin_settings=options.admin_values,
                 log_segment_bytes=LOG_SEGMENT_BYTES_MIN,

@@ -18,6 +18,8 @@ from trizone.single_process.options import Prepare, ServerOptions
 from trizone.single_process.tenant import Tenant
 
 CLUSTERS_MAX: Final = 64
+KEPT_CLUSTERS_MAX: Final = 8
+"""With more clusters than this, a reset ends them, so that those of finished workers do not pile up."""
 KEYS_MAX: Final = 10_000
 _REGION: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 
@@ -49,21 +51,24 @@ class Tenants:
         if region not in state.regions:
             if not _REGION.fullmatch(region):
                 raise validation(f"{region[:80]!r} is not the name of a region, such as eu-central-1")
-            if len(list(self)) >= CLUSTERS_MAX:
+            if sum(not each.is_idle for each in self) >= CLUSTERS_MAX:
                 raise validation(
                     f"The test server keeps tables for at most {CLUSTERS_MAX} pairs of access key and region. "
                     "Use one key for each worker, or reset a key when its tests are done."
                 )
             state.regions[region] = Tenant(Owner(key, region), self.options, state.clock, state.prepare, self.replies)
+        state.regions[region].is_idle = False
         return state.regions[region]
 
     async def reset(self, key: str, prepare: Prepare | None, spared: Collection[Tenant] = ()) -> None:
-        """End the clusters, except the `spared`. Later ones get their tables from `prepare`, and the real time."""
+        """Clear or end all but the `spared` clusters. Later ones get their tables from `prepare`, and the real time."""
         ending: list[Tenant] = []
         for state in self._states(key):
             async with state.turn:
-                ending += [each for each in state.regions.values() if each not in spared]
-                state.regions = {region: each for region, each in state.regions.items() if each in spared}
+                may_keep = prepare is None and not state.clock.offset and len(list(self)) <= KEPT_CLUSTERS_MAX
+                for region, tenant in list(state.regions.items()):
+                    if tenant not in spared and not (may_keep and await tenant.clear()):
+                        ending.append(state.regions.pop(region))
                 state.prepare, state.clock = prepare, state.clock if state.regions else AdvancingClock()
         self._keys = {name: state for name, state in self._keys.items() if state != self._later_keys}
         if ending:

@@ -16,6 +16,7 @@ from trizone.dynamo.table import Table
 from trizone.router.backups.lookup import restore_summary
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call
+from trizone.router.reads.index_catch_up import let_indexes_catch_up
 from trizone.router.tables.index_description import Counts
 from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import find_table, show_key_state
@@ -30,7 +31,13 @@ _log = logging.getLogger(__name__)
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
     """The catalog's description, with the counts of all partitions."""
     table = await find_table(body["TableName"], context, restoring=True)
-    (items, size, local), derived = await asyncio.gather(counts(table, context), index_counts(table, context))
+    if any(map(Partition.is_lazy, context.catalog.topology.partitions_of(table.id))):
+        (items, size, local), derived = await counts(table, context), {}
+        if items:  # lazy partitions feed an index only when somebody waits for it
+            await let_indexes_catch_up(table, context.executor)
+            derived = await index_counts(table, context)
+    else:
+        (items, size, local), derived = await asyncio.gather(counts(table, context), index_counts(table, context))
     description = describe(
         table,
         context.region,

@@ -72,7 +72,7 @@ def first_leader_is_the_preferred_one():
     def preferred(first):
         return lambda partition, place: first(replace(partition, first_leader=partition.preferred_leader), place)
 
-    with patched(registry, "_first_hard_state", preferred), _catalog_lags():
+    with patched(registry, "first_hard_state", preferred), _catalog_lags():
         yield
 
 
@@ -83,7 +83,7 @@ def other_founders_begin_without_a_vote():
     def own_only(first):
         return lambda each, place: first(each, place) if place.replica == each.first_leader else HardState(0, 0)
 
-    with patched(registry, "_first_hard_state", own_only):
+    with patched(registry, "first_hard_state", own_only):
         yield
 
 
@@ -132,7 +132,7 @@ def active_once_the_first_leader_leads():
 
 def _catalog_lags():
     """The node's copy does not show yet that the table is ACTIVE, which would also keep it from leading."""
-    return patch.object(registry, "_is_being_created", lambda *_: True)
+    return patch.object(registry, "is_being_created", lambda *_: True)
 
 
 def _recovered_replicas_lead(epoch_of):

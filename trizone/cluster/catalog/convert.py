@@ -4,6 +4,8 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+
 from trizone.cluster.catalog.records import CatalogRecord
 from trizone.cluster.catalog.topology import (
     CatalogTable,
@@ -178,7 +180,16 @@ def update_to_wire(update: CatalogUpdate) -> common_pb2.CatalogUpdate:
 
 
 def update_from_wire(update: common_pb2.CatalogUpdate) -> CatalogUpdate:
-    """A change of catalog and topology."""
+    """A change of catalog and topology. The services of one process decode each delta only once."""
+    return _shared_update(update.SerializeToString()) if update.from_version else _decoded_update(update)
+
+
+@lru_cache(maxsize=1)
+def _shared_update(message: bytes) -> CatalogUpdate:
+    return _decoded_update(common_pb2.CatalogUpdate.FromString(message))
+
+
+def _decoded_update(update: common_pb2.CatalogUpdate) -> CatalogUpdate:
     return CatalogUpdate(
         update.cluster_id,
         update.epoch,

@@ -101,6 +101,14 @@ class Partition:
         place = self.replica(min(self.leaving)) if self.leaving else None
         return None if place is None or place.log_only else place
 
+    def began_lazy(self) -> bool:
+        """Whether its leader was its only founder. Only a cluster in a single process creates such partitions."""
+        return self.founders == (self.first_leader,)
+
+    def is_lazy(self) -> bool:
+        """Whether it has had no followers yet. Its one replica opens at the first request."""
+        return len(self.replicas) == 1 and self.state is PartitionState.ACTIVE and self.began_lazy()
+
     def is_sealed(self) -> bool:
         """Whether it has split."""
         return self.state is PartitionState.SEALED

@@ -1,0 +1,61 @@
+"""Decides which partitions of a single-process cluster are lazy, adds their followers, and clears them. Pure.
+
+See docs/developing/decisions/0034-lazy-partitions.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
+from trizone.cluster.catalog.record_map import where
+from trizone.cluster.catalog.splits import SUMMARIES
+from trizone.cluster.catalog.throttling import policy_of
+from trizone.cluster.catalog.topology import Partition, ReplicaPlace, Topology
+from trizone.cluster.ledger import PURPOSE as LEDGER
+from trizone.dynamo.table import Table
+
+LAZY_PARTITIONS_MAX: Final = 512
+"""The first fault waits until all of them have their followers."""
+
+
+def may_be_lazy(topology: Topology, table: Table, partition_count: int) -> bool:
+    """Return whether a new table and its indexes may begin with this many lazy partitions.
+
+    Throttling needs indexes that keep up, keys take time to fetch, and a restore or import fills its table at once.
+    """
+    has_room = len(where(topology.partitions, Partition.is_lazy)) + partition_count <= LAZY_PARTITIONS_MAX
+    is_plain = table.encryption is None and not table.loading and not policy_of(topology).applies_to(table)
+    return has_room and is_plain and len(topology.nodes) == 3
+
+
+def with_followers(catalog: Catalog, lazy: Iterable[Partition]) -> CatalogChange | None:
+    """Give these partitions a replica on each of the three nodes, under the ids that their creation has reserved."""
+    nodes = sorted(catalog.topology.nodes.values(), key=lambda node: node.zone)
+    records = []
+    for partition in lazy:
+        (leader,) = partition.replicas
+        first = leader.replica - [node.id for node in nodes].index(leader.node)
+        replicas = tuple(ReplicaPlace(first + number, node.id, node.zone) for number, node in enumerate(nodes))
+        records.append(replace(partition, replicas=replicas, version=catalog.topology.version + 1))
+    return next_change(catalog, partitions=tuple(records)) if records else None
+
+
+def without_any_table(catalog: Catalog) -> CatalogChange | None:
+    """Remove all tables, with the streams of deleted ones and the tokens of transactions, if `is_clearable`."""
+    tables = tuple(catalog.topology.tables)
+    return next_change(catalog, removed_tables=tables) if tables and is_clearable(catalog.topology) else None
+
+
+def is_clearable(topology: Topology) -> bool:
+    """Return whether the cluster would be as new without its tables, and all of their partitions are lazy."""
+    tables = [record.table for record in topology.tables.values()]
+    return (
+        all(map(Partition.is_lazy, topology.partitions.values()))
+        and all(each.internal in ("", LEDGER) and not (each.archived or each.destinations) for each in tables)
+        and topology.records.keys() <= {SUMMARIES.name}
+        and not topology.users
+        and not any(node.draining for node in topology.nodes.values())
+    )
