@@ -22,7 +22,7 @@ from bench.application import application_test
 from bench.comparison import COMPARISON, TABLE_WORKLOADS
 from bench.harness.calls import call, prepare
 from bench.harness.load import all_of, for_seconds, run
-from bench.harness.peer_servers import PEERS, install, install_moto, started
+from bench.harness.peer_servers import PEERS, install, started
 from bench.harness.pytest_runs import SUITES, pytest_milliseconds
 from bench.harness.requests import Requests
 from bench.harness.results import Results
@@ -41,10 +41,8 @@ WITH_OWN_TABLE = {
 }
 """The rows that come from `TABLE_WORKLOADS`."""
 APPLICATION_PEERS = ("dynalite memory", "roto memory", "roto durable")
-TESTS_PER_ROUND = 10
+TESTS_PER_ROUND = 5
 FURTHER_TESTS = 20
-PAUSE_S = 0.05
-"""Lets a server finish deleting a table before the next one's turn."""
 WARM_UP_S = 0.3
 FAILED_SHARE_MAX = 0.05
 """More failures are reported. A few percent of the transactions conflict by chance."""
@@ -73,30 +71,32 @@ def running(clusters: Mapping[str, Sequence[str]], peers: Sequence[str] = ()) ->
 
 
 def application(options: argparse.Namespace) -> Results:
-    """The application test by phase. Each server's first test is not counted."""
-    clusters = {OURS: [], f"{OURS} ephemeral": ["--ephemeral"]}
+    """The application test by phase. A server's turn is a series of tests without rests, less the first one."""
+    clusters = {"test server": ["--single-process"], f"{OURS} ephemeral": ["--ephemeral"], OURS: []}
     results = Results("milliseconds", tuple(clusters))
     session = boto3.Session("any", "any", region_name="us-east-1")
     with running(clusters, [name for name in options.peers if name in APPLICATION_PEERS]) as servers:
         clients = {name: session.client("dynamodb", endpoint_url=each.endpoint) for name, each in servers.items()}
-        for client in clients.values():
-            application_test(client)
-        for _ in range(options.rounds * TESTS_PER_ROUND):
-            for name, client in clients.items():
-                time.sleep(PAUSE_S)
-                results.add(name, application_test(client))
+        for index_count, suffix in ((1, ""), (8, ", eight indexes")):
+            for _ in range(options.rounds):
+                for name, client in clients.items():
+                    application_test(client, index_count)
+                    for _ in range(TESTS_PER_ROUND):
+                        spent = application_test(client, index_count)
+                        results.add(name, {phase + suffix: each for phase, each in spent.items()})
+                    settle(servers[name].pids)
     return results
 
 
 def pytest_runs(options: argparse.Namespace) -> Results:
     """A run of one test, with all imports, and what each further test adds. A run before them writes the bytecode."""
-    results, packages = Results("milliseconds", (OURS,)), install_moto()
+    results = Results("milliseconds", (OURS,))
     for suite in SUITES:
-        pytest_milliseconds(suite, 1, packages)
+        pytest_milliseconds(suite, 1)
     for _ in range(options.rounds):
-        one = {suite: pytest_milliseconds(suite, 1, packages) for suite in SUITES}
+        one = {suite: pytest_milliseconds(suite, 1) for suite in SUITES}
         for suite, first in one.items():
-            further = pytest_milliseconds(suite, 1 + FURTHER_TESTS, packages) - first
+            further = pytest_milliseconds(suite, 1 + FURTHER_TESTS) - first
             results.add(suite, {"first test": first, "each further test": further / FURTHER_TESTS})
     return results
 

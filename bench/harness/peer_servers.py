@@ -19,7 +19,6 @@ FOLDER = Path(".peers")
 START_S = 30.0
 PYTHON_PACKAGES = ("ministack==1.5.33", "roto-aws==0.10.1")
 NODE_PACKAGES = ("dynalite@4.0.0",)
-MOTO = "moto==5.2.5"
 
 
 @dataclass(frozen=True)
@@ -91,12 +90,3 @@ def _await(port: int, name: str) -> None:
             time.sleep(0.1)
         else:
             return
-
-
-def install_moto() -> Path:
-    """Install moto for this Python, unless it is there; the folder to import it from."""
-    folder = FOLDER / f"moto-{sys.implementation.cache_tag}"
-    if not folder.exists():
-        pip = [sys.executable, "-m", "pip", "install", "-q", "--constraint", "constraints.txt"]
-        subprocess.run([*pip, "--target", str(folder), MOTO], check=True)
-    return folder

@@ -36,10 +36,10 @@ _NO_AWS = {
 }
 
 
-def pytest_milliseconds(suite: str, tests: int, packages: Path) -> float:
-    """From the start of Python to its end. `packages` has moto. Bytecode is cached, as it is for installed packages."""
+def pytest_milliseconds(suite: str, tests: int) -> float:
+    """From the start of Python to its end. Bytecode is cached, as it is for installed packages."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(("AWS_", "PYTHON", "PYTEST"))}
-    environment = inherited | _NO_AWS | {"PYTHONPATH": os.pathsep.join((str(ROOT), str(packages.absolute())))}
+    environment = inherited | _NO_AWS | {"PYTHONPATH": str(ROOT)}
     with tempfile.TemporaryDirectory(prefix="trizone-bench-") as folder:
         Path(folder, "test_application.py").write_text(_HEAD.format(tests=tests) + SUITES[suite])
         command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"]

@@ -40,7 +40,8 @@ def running_cluster(
     `source`: the folder of another version of Trizone.
     """
     command = [sys.executable, "-m", "trizone", "up", "--port", "0", *arguments]
-    command += [] if "--ephemeral" in arguments else ["--data", str(data)]
+    is_temporary = "--ephemeral" in arguments or "--single-process" in arguments
+    command += [] if is_temporary else ["--data", str(data)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=source) as up:
         try:
             assert up.stdout is not None
@@ -48,12 +49,12 @@ def running_cluster(
             if line is None:
                 sys.exit("The cluster did not start.")
             endpoint = line.removeprefix(READY).split()[0]
-            if "--ephemeral" in arguments:
+            if is_temporary:
                 data = find_directory(HOST, urlsplit(endpoint).port or 0) or data
             elif "--only" in arguments:
                 data /= arguments[arguments.index("--only") + 1]
             run = json.loads((data / "run.json").read_text())
-            yield endpoint, [process["pid"] for process in run["processes"]]
+            yield endpoint, [process["pid"] for process in run.get("processes", ())] or [up.pid]
         finally:
             up.send_signal(signal.SIGINT)
 

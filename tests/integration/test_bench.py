@@ -122,8 +122,8 @@ def test_the_application_test_makes_its_requests_and_leaves_no_table(trizone_cli
 
 
 @pytest.mark.slow
-def test_a_run_of_pytest_is_timed(tmp_path: Path) -> None:
-    assert pytest_milliseconds("trizone", 1, tmp_path) > 0
+def test_a_run_of_pytest_is_timed() -> None:
+    assert pytest_milliseconds("trizone", 1) > 0
 
 
 @pytest.mark.slow
