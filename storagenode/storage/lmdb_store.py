@@ -22,7 +22,8 @@ from typing import TypeVar
 import lmdb
 
 from trizone.cluster.runtime.disk import Disk
-from trizone.dynamo.codec import CorruptItem, open_page
+from trizone.dynamo import codec
+from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ENCRYPTED_KINDS, UNREADABLE, ItemPage, ReplicaKeys
@@ -150,7 +151,7 @@ class LmdbStore:
             try:
                 if self.encrypted:
                     return self.keys.read_page(rows, low, high, rows_max, size_max)
-                return open_page(islice(rows, rows_max), size_max)
+                return codec.open_page(islice(rows, rows_max), size_max)
             finally:
                 rows.close()
 

@@ -9,7 +9,7 @@ from contextlib import closing
 from itertools import chain, islice
 from typing import Final
 
-from trizone.dynamo.codec import open_page
+from trizone.dynamo import codec
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
@@ -54,7 +54,7 @@ class MemoryStore:
         with closing(self._range(low, high, reverse=reverse)) as rows:
             if self.encrypted:
                 return self.keys.read_page(rows, low, high, rows_max, size_max)
-            return open_page(islice(rows, rows_max), size_max)
+            return codec.open_page(islice(rows, rows_max), size_max)
 
     def row(self, key: bytes) -> bytes | None:
         """The value of a row, by its full store key."""

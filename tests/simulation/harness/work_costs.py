@@ -37,6 +37,7 @@ PRICES = (
     (PartitionMachine, "decide", lambda *_, result: 20e-6 + len(getattr(result, "payload", b"")) / (300 * MEGABYTE)),
     (PartitionMachine, "apply", lambda _, entries, result: sum(_applying(each.payload) for each in entries)),
     (codec, "opened", lambda _, stored, result: 6e-6 + len(stored) / (1_000 * MEGABYTE)),
+    (codec, "open_page", lambda *_, result: sum(6e-6 + len(body) / (1_000 * MEGABYTE) for body in result[1])),
 )
 
 
