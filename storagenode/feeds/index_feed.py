@@ -26,8 +26,8 @@ import msgspec
 from trizone.dynamo import codec
 from trizone.dynamo.change import Change
 from trizone.dynamo.codec import stamp_milliseconds
+from trizone.dynamo.expressions.lazy_item import view_of
 from trizone.dynamo.indexes import IndexEntry, projection_of
-from trizone.dynamo.lazy_item import view_of
 from trizone.dynamo.table import Index, Table
 from trizone.dynamo.values import ItemView
 

@@ -10,9 +10,9 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from trizone.dynamo import capacity, codec
+from trizone.dynamo.expressions.lazy_item import view_of
 from trizone.dynamo.indexes import IndexEntry, projection_of
 from trizone.dynamo.keys import HASH_SIZE
-from trizone.dynamo.lazy_item import view_of
 from trizone.dynamo.table import Index, Table
 from trizone.dynamo.values import ItemView
 from trizone.storagenode.state.writes.metering import IndexRowCosts

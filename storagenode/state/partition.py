@@ -13,9 +13,9 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.expiry import expires_at, is_expired, needle_of
 from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions.lazy_item import view_of
 from trizone.dynamo.expressions.projection import projector
 from trizone.dynamo.indexes import charged_size
-from trizone.dynamo.lazy_item import view_of
 from trizone.dynamo.table import Table, decode_table, encode_table
 from trizone.replication.messages import Entry
 from trizone.storagenode.state.applying import WriteBatchBuilder, last_delete

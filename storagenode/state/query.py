@@ -20,11 +20,11 @@ from trizone.dynamo import codec
 from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.condition import holds
+from trizone.dynamo.expressions.lazy_item import view_of
 from trizone.dynamo.expressions.prefilter import prefilter
 from trizone.dynamo.expressions.projection import projector
 from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.keys import next_key, row_key
-from trizone.dynamo.lazy_item import view_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, dump, load
 from trizone.storagenode.state.stale_reads import RowHistory

@@ -7,7 +7,7 @@ from typing import Final
 
 import orjson
 
-from trizone.dynamo.lazy_item import view_of
+from trizone.dynamo.expressions.lazy_item import view_of
 
 PAST_SECONDS_MAX: Final = 5 * 365 * 86_400
 """An expiry time further in the past than this is ignored: five years, as DynamoDB documents."""

@@ -14,9 +14,9 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.change import Change, Touch, decode_change
 from trizone.dynamo.codec import stamp_milliseconds
+from trizone.dynamo.expressions.lazy_item import view_of
 from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import key_of
-from trizone.dynamo.lazy_item import view_of
 from trizone.dynamo.table import Table, TableStream
 from trizone.dynamo.values import dump
 from trizone.storagenode.state.changes.stream_ranges import StreamRange, StreamRanges

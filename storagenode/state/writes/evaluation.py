@@ -20,10 +20,10 @@ from trizone.dynamo.errors import ApiError, condition_failed
 from trizone.dynamo.expressions import condition as conditions
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions import update as updates
+from trizone.dynamo.expressions.lazy_item import LazyItem, view_of
 from trizone.dynamo.indexes import local_entries_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, update_too_large
 from trizone.dynamo.keys import validate_index_keys
-from trizone.dynamo.lazy_item import LazyItem, view_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, Item, ItemView, dump, load
 

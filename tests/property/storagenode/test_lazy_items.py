@@ -12,14 +12,14 @@ import orjson
 import pytest
 
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo import codec, lazy_item
-from trizone.dynamo.expressions import tree
+from trizone.dynamo import codec
+from trizone.dynamo.expressions import lazy_item, tree
 from trizone.dynamo.expressions.condition import holds
+from trizone.dynamo.expressions.lazy_item import LazyItem, view_of
 from trizone.dynamo.expressions.operands import value_at
 from trizone.dynamo.expressions.prefilter import prefilter
 from trizone.dynamo.expressions.projection import project, projector
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size
-from trizone.dynamo.lazy_item import LazyItem, view_of
 from trizone.dynamo.values import dump, load
 from trizone.storagenode.state.writes.evaluation import Changed, OldItem, Refused, decide_update
 

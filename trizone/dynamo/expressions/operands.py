@@ -8,9 +8,9 @@ from typing import Any
 
 from trizone.dynamo import number, values
 from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.expressions.lazy_item import LazyItem
 from trizone.dynamo.expressions.tree import Arithmetic, IfNotExists, ListAppend, Operand, Path, Size, Value
 from trizone.dynamo.item import ITEM_SIZE_MAX, update_too_large
-from trizone.dynamo.lazy_item import LazyItem
 from trizone.dynamo.values import AttributeValue, ItemView
 
 

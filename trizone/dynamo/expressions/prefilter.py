@@ -12,8 +12,7 @@ from functools import partial
 
 import orjson
 
-from trizone.dynamo import lazy_item
-from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions import lazy_item, tree
 from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.values import AttributeValue, dump
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, TypeAlias, cast
 
+from trizone.dynamo.expressions.lazy_item import LazyItem
 from trizone.dynamo.expressions.tree import Path, Projection
-from trizone.dynamo.lazy_item import LazyItem
 from trizone.dynamo.values import AttributeValue, Item, ItemView, dump
 
 _Wanted: TypeAlias = dict[str | int, Any]
