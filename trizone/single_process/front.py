@@ -78,7 +78,7 @@ class Front:
 
     async def close(self) -> None:
         """End all clusters."""
-        await self.tenants.reset("", None)
+        await self.tenants.close()
 
     def _handle(self, request: HttpRequest, respond: Respond) -> None:
         options, owner = self._options, NOBODY

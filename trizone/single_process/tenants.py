@@ -76,6 +76,12 @@ class Tenants:
                 await ending.pop().close()
             gc.collect()  # a cluster is full of cycles, which the collector would leave for many resets
 
+    async def close(self) -> None:
+        """End all clusters, and remove their folders."""
+        ending, self._keys = list(self), {}
+        for tenant in ending:
+            await tenant.close()
+
     async def advance_clock(self, key: str, seconds: float) -> float:
         """Move the clock forward, and return its new time."""
         for state in self._states(key):
