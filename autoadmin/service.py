@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import partial
 
@@ -40,9 +40,8 @@ from trizone.autoadmin.plans.situation import SMALL_SHARE, Rules
 from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.table_keys import TableKeyControl
-from trizone.cluster.catalog.record_map import where
 from trizone.cluster.catalog.splits import SPLIT_METHOD
-from trizone.cluster.catalog.topology import Partition, Topology
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
 from trizone.cluster.encryption.key_ring import KeyRing, key_ring_of
 from trizone.cluster.net.transport import (
@@ -223,11 +222,16 @@ class AutoAdmin:
         names = {id_: node.name for id_, node in self.topology.nodes.items()}
         self._events.observe(names, self.topology.partitions, self._control.view, self._control.now(), wall)
 
-    async def add_followers(self, *, for_good: bool) -> None:
-        """Order followers for all lazy partitions. With `for_good`, later tables begin with theirs."""
+    async def list_begun_lazy(self, *, for_good: bool) -> list[int]:
+        """Return the partitions that began lazy, after any change under way. With `for_good`, no later one will."""
         self._tables.creates_lazy_partitions &= not for_good
+        topology = await self._control.change(lambda _: None)
+        return [each.id for each in topology.partitions.values() if each.began_lazy()]
+
+    async def add_followers(self, partitions: Collection[int]) -> None:
+        """Order followers for those of these partitions that are still lazy."""
         await self._control.change(
-            lambda catalog: with_followers(catalog, where(catalog.topology.partitions, Partition.is_lazy))
+            lambda catalog: with_followers(catalog, filter(None, map(catalog.topology.partition, partitions)))
         )
 
     async def clear(self) -> bool:

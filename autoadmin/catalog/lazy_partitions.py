@@ -31,11 +31,11 @@ def may_be_lazy(topology: Topology, table: Table, partition_count: int) -> bool:
     return has_room and is_plain and len(topology.nodes) == 3
 
 
-def with_followers(catalog: Catalog, lazy: Iterable[Partition]) -> CatalogChange | None:
-    """Give these partitions a replica on each of the three nodes, under the ids that their creation has reserved."""
+def with_followers(catalog: Catalog, partitions: Iterable[Partition]) -> CatalogChange | None:
+    """Give the lazy ones a replica on each of the three nodes, under the ids that their creation has reserved."""
     nodes = sorted(catalog.topology.nodes.values(), key=lambda node: node.zone)
     records = []
-    for partition in lazy:
+    for partition in filter(Partition.is_lazy, partitions):
         (leader,) = partition.replicas
         first = leader.replica - [node.id for node in nodes].index(leader.node)
         replicas = tuple(ReplicaPlace(first + number, node.id, node.zone) for number, node in enumerate(nodes))

@@ -4,20 +4,32 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import Final, TypeAlias
 
+from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.dynamo.errors import unavailable
 from trizone.storagenode.node import StorageNode
 
 POLL_INTERVAL_S: Final = 0.001
 STALL_TIMEOUT_S: Final = 20.0
+BATCH_SIZE: Final = 24
+"""With hundreds of membership changes at once, heartbeats are late and the leaders step down."""
+
+_Nodes: TypeAlias = Callable[[], Sequence[StorageNode]]
 
 
-async def await_followers(topology: Callable[[], Topology], nodes: Callable[[], Sequence[StorageNode]]) -> None:
-    """Wait until every partition that began lazy survives the loss of any node. Raises ApiError if that stalls."""
+async def add_all_followers(admin: Callable[[], AutoAdmin], nodes: _Nodes, *, for_good: bool) -> None:
+    """Return once every partition that began lazy survives the loss of any node. Raises ApiError if that stalls."""
+    waiting = await admin().list_begun_lazy(for_good=for_good)
+    for start in range(0, len(waiting), BATCH_SIZE):
+        batch = waiting[start : start + BATCH_SIZE]
+        await admin().add_followers(batch)
+        await _await_followers(batch, lambda: admin().topology, nodes)
+
+
+async def _await_followers(waiting: list[int], topology: Callable[[], Topology], nodes: _Nodes) -> None:
     now = asyncio.get_running_loop().time
-    waiting = [each.id for each in topology().partitions.values() if each.began_lazy() and not each.is_lazy()]
     deadline = now() + STALL_TIMEOUT_S
     while left := [each.id for each in filter(None, map(topology().partition, waiting)) if not _advance(each, nodes())]:
         if len(left) < len(waiting):

@@ -32,7 +32,7 @@ from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, Rout
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.launcher.followers import await_followers
+from trizone.launcher.followers import add_all_followers
 from trizone.router.access.credentials import KnownKey
 from trizone.router.http.buffers import UnsentReplies
 from trizone.router.service import Router
@@ -146,8 +146,7 @@ class Services:
         """Give all lazy partitions their three replicas, and with `for_good` all later ones too. Raises ApiError."""
         async with self._adding_followers:
             if self._is_lazy:
-                await self.auto_admin.add_followers(for_good=for_good)
-                await await_followers(lambda: self.auto_admin.topology, lambda: self.running_nodes)
+                await add_all_followers(lambda: self.auto_admin, lambda: self.running_nodes, for_good=for_good)
                 self._is_lazy = not for_good
 
     async def clear(self) -> bool:

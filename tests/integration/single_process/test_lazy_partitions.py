@@ -1,8 +1,10 @@
 """Lazy partitions: what they save, and that clients, faults and operators cannot tell them from others."""
 
+import asyncio
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from pathlib import Path
 from threading import Event
 
 import pytest
@@ -13,6 +15,9 @@ from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.cluster.clients.survey import PATH, Survey
 from trizone.cluster.wire import node_pb2
+from trizone.launcher import followers
+from trizone.single_process.front import NOBODY, Front
+from trizone.single_process.options import ServerOptions
 from trizone.storagenode.feeds import reader_loop
 
 STREAM = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}}
@@ -118,6 +123,16 @@ def test_a_kill_loses_no_write_of_a_table_that_was_lazy(cluster, client, node):
     assert ids(client, "unused", ConsistentRead=True) == []
 
 
+@pytest.mark.slow
+def test_the_most_lazy_partitions_get_their_followers_and_survive_a_kill(cluster, client):
+    names = [f"table{number}" for number in range(lazy_partitions.LAZY_PARTITIONS_MAX // 9)]
+    for name in names:
+        create(client, name)
+        put(client, [1], name)
+    cluster.kill(cluster.nodes[0])
+    assert [ids(client, name, ConsistentRead=True) for name in names] == [[1]] * len(names)
+
+
 def test_tables_that_follow_a_fault_of_a_node_begin_with_all_replicas(cluster, client):
     cluster.restart(cluster.nodes[0])
     create(client)
@@ -133,7 +148,8 @@ def test_a_node_that_fails_unasked_recovers_its_lazy_replicas(cluster, client):
     eventually(lambda: ids(client, IndexName="city") == list(range(20)))
 
 
-def test_the_status_shows_three_voters_and_a_leader_for_each_partition(cluster, client):
+def test_the_status_shows_three_voters_and_a_leader_for_each_partition(cluster, client, monkeypatch):
+    monkeypatch.setattr(followers, "BATCH_SIZE", 4)
     create(client)
     with closing(RouterClient(parse_endpoint(cluster.endpoint), {})) as router:
         reports = map(node_pb2.Report.FromString, router.ask(Survey, "GET", PATH).reports)
@@ -187,3 +203,15 @@ def test_a_reset_in_place_leaves_no_table_stream_or_token(cluster, client):
         assert client.list_tables()["TableNames"] == cluster.client("dynamodbstreams").list_streams()["Streams"] == []
     assert cluster._services is services
     eventually(lambda: open_replicas(cluster) == 0)
+
+
+def test_a_server_that_stops_ends_the_clusters_that_a_reset_would_keep():
+    async def start_and_stop():
+        server = Front(ServerOptions())
+        services = await server.tenants.of(NOBODY).services()
+        await server.close()
+        return services
+
+    services = asyncio.run(start_and_stop())
+    assert not services.running_nodes
+    assert not Path(services.nodes[0].settings.data).exists()
