@@ -265,7 +265,8 @@ def test_only_admins_may_watch_and_the_plain_feed_measures_nothing():
 
 
 def test_an_older_router_is_named(cluster, monkeypatch, capsys):
-    monkeypatch.setattr(usage_feed, "PATH", "/unknown/")  # the router then answers as release 288832b does
+    plain = request_feed.FeedPage("a", 0, 0, False, [])  # as release 288832b answers
+    monkeypatch.setattr(usage_feed.UsageFeed, "poll", lambda *_: plain)
     assert main(["design", "advise", "--seconds", "1", "--endpoint", cluster.endpoint]) == 1
     assert "is too old for design advise" in capsys.readouterr().err
 
