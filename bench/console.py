@@ -65,7 +65,8 @@ def seconds_until(page: Page, selector: str, text: str, started: float) -> float
 
 def measure_pages(page: Page, url: str) -> None:
     """The first page has a new console process and an empty browser cache."""
-    for path, text in (("/", NODE), ("/tables", "changes"), ("/tables/items", "item-")):
+    pages = {"/": NODE, "/tables": "changes", "/tables/items": "item-", "/tables/items/model": "item-"}
+    for path, text in (pages | {"/lab?table=items": "Lookups", "/requests": "By shape"}).items():
         started = time.perf_counter()
         visit(page, url + path)
         print(f"page {path}: {seconds_until(page, '.content', text, started):.2f} s")

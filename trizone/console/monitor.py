@@ -23,6 +23,8 @@ QUICK_PARTITIONS_MAX: Final = 300
 """With more, healthy nodes may miss the quick survey and would have to report twice."""
 FAULTS_TIMEOUT_S: Final = 1.0
 """The first auto-admin lists the faults, and the page must work while it is down."""
+REST_PER_CPU_TIME: Final = 5
+"""With a thousand tables, surveys without pauses would leave little of the process to other pages."""
 CATALOG_S: Final = 3.0
 TRAFFIC_POLLS_PER_ROUTER: Final = 6
 TRAFFIC_POLLS_MAX: Final = 32
@@ -36,7 +38,7 @@ class ClusterMonitor:
         self._client = client
         self._lock = threading.Lock()
         self._picture: ClusterPicture | None = None
-        self._taken_at = 0.0
+        self._due_at = 0.0
         self._quick_surveys = 0
         self._outdated = False
         self._catalog: tuple[float, CatalogUpdate] | None = None
@@ -45,11 +47,12 @@ class ClusterMonitor:
         """A recent picture. Blocks, and raises ClientError."""
         with self._lock:
             old, now = self._picture, time.monotonic()
-            if old is not None and now - self._taken_at < old.refresh_s and not self._outdated:
+            if old is not None and now < self._due_at and not self._outdated:
                 return old
-            self._outdated = False
+            self._outdated, cpu_s = False, time.thread_time()
             new = self._survey(old)
-            self._picture, self._taken_at = new, now
+            rested_at = time.monotonic() + REST_PER_CPU_TIME * (time.thread_time() - cpu_s)
+            self._picture, self._due_at = new, max(now + new.refresh_s, rested_at)
             return new
 
     def traffic(self) -> TrafficCharts:

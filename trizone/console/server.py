@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import os
 import signal
 import socket
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import uvicorn
 from fastapi import FastAPI
-from nicegui import ui
+from nicegui import app, ui
 
 from trizone.client.target import Endpoint
 from trizone.console.guard import OriginGuard
@@ -20,6 +22,10 @@ from trizone.console.session import CREDENTIAL_VARIABLES, ConsoleSession
 from trizone.console.sign_ins import SignIns
 
 STATIC = Path(__file__).parent / "static"
+THREADS_MAX = 128
+"""Pages wait for the cluster in threads. Python's default is six on two cores, which a few slow searches occupy."""
+SWITCH_INTERVAL_S = 0.001
+"""After each system call, a page waits this long for every busy job to hand over the interpreter."""
 
 
 def serve(listener: socket.socket, endpoint: Endpoint, region: str, token: str) -> None:
@@ -31,6 +37,8 @@ def serve(listener: socket.socket, endpoint: Endpoint, region: str, token: str) 
     application = FastAPI(openapi_url=None)
     application.get("/enter")(sign_ins.enter)
     add_pages(sign_ins)
+    app.on_startup(lambda: asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(THREADS_MAX, "page")))
+    sys.setswitchinterval(SWITCH_INTERVAL_S)
     ui.add_head_html(f"<style>{(STATIC / 'console.css').read_text(encoding='utf-8')}</style>", shared=True)
     ui.run_with(
         application,

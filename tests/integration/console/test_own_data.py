@@ -1,5 +1,8 @@
 """A user's own data model and requests in Chromium, at 800 pixels."""
 
+from concurrent.futures import ThreadPoolExecutor
+from urllib.request import urlopen
+
 import pytest
 from playwright.sync_api import expect
 
@@ -102,6 +105,19 @@ def test_requests_are_recorded_in_a_hidden_tab_and_grouped_by_shape(page, url, a
     expect(rows.locator(".widest span")).to_have_text(["Select: type = ?", "full scan", "returns 10 of 20 items read"])
     press(page, "Reset")
     expect(rows).to_have_count(0)
+
+
+def test_a_page_is_served_while_many_searches_wait(url, endpoint):
+    def fetch(path):
+        with urlopen(url + path) as response:
+            return response.read()
+
+    faults, count = Faults(endpoint), 33  # more than Python's default pool has on any machine
+    with faults.add("slow", table="shop", delay=30), ThreadPoolExecutor(count) as pool:
+        searches = [pool.submit(fetch, "/tables/shop") for _ in range(count)]
+        eventually(lambda: faults.list()[0].hits == count)
+        assert b"inverse" in fetch("/tables/shop/overview")
+        assert not any(each.done() for each in searches)
 
 
 def test_the_cluster_page_shows_what_happened_before_it_was_opened(page, url, api, endpoint):
