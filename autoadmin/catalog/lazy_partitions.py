@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
+from itertools import islice
 from typing import Final
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
@@ -17,8 +18,10 @@ from trizone.cluster.catalog.topology import Partition, ReplicaPlace, Topology
 from trizone.cluster.ledger import PURPOSE as LEDGER
 from trizone.dynamo.table import Table
 
-LAZY_PARTITIONS_MAX: Final = 512
-"""The first fault waits until all of them have their followers."""
+LAZY_PARTITIONS_MAX: Final = 256
+"""The first status waits until all of them have their followers, and its command allows 15 s."""
+BATCH_SIZE: Final = 24
+"""With hundreds of membership changes at once, heartbeats are late and the leaders step down."""
 
 
 def may_be_lazy(topology: Topology, table: Table, partition_count: int) -> bool:
@@ -32,10 +35,10 @@ def may_be_lazy(topology: Topology, table: Table, partition_count: int) -> bool:
 
 
 def with_followers(catalog: Catalog, partitions: Iterable[Partition]) -> CatalogChange | None:
-    """Give the lazy ones a replica on each of the three nodes, under the ids that their creation has reserved."""
+    """Give up to `BATCH_SIZE` lazy ones a replica on each node, under the ids that their creation has reserved."""
     nodes = sorted(catalog.topology.nodes.values(), key=lambda node: node.zone)
     records = []
-    for partition in filter(Partition.is_lazy, partitions):
+    for partition in islice(filter(Partition.is_lazy, partitions), BATCH_SIZE):
         (leader,) = partition.replicas
         first = leader.replica - [node.id for node in nodes].index(leader.node)
         replicas = tuple(ReplicaPlace(first + number, node.id, node.zone) for number, node in enumerate(nodes))

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final, TypeAlias
 
+from trizone.autoadmin.catalog.lazy_partitions import BATCH_SIZE
 from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.dynamo.errors import unavailable
@@ -13,8 +14,6 @@ from trizone.storagenode.node import StorageNode
 
 POLL_INTERVAL_S: Final = 0.001
 STALL_TIMEOUT_S: Final = 20.0
-BATCH_SIZE: Final = 24
-"""With hundreds of membership changes at once, heartbeats are late and the leaders step down."""
 
 _Nodes: TypeAlias = Callable[[], Sequence[StorageNode]]
 
