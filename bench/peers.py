@@ -40,6 +40,8 @@ WITH_OWN_TABLE = {
     "nested: scan, projection": "nested-projection",
 }
 """The rows that come from `TABLE_WORKLOADS`."""
+SCAN_CONNECTIONS = 4
+"""A peer can take 0.3 s for a page, so more connections would keep it busy long after its turn."""
 APPLICATION_PEERS = ("dynalite memory", "roto memory", "roto durable")
 TESTS_PER_ROUND = 5
 FURTHER_TESTS = 20
@@ -127,7 +129,7 @@ def compare(
         prepare(made.endpoint, made.table)
         uvloop.run(run(made.endpoint, all_of(made.loading()), LOAD_CONNECTIONS))
     for workload in dict.fromkeys(workloads):
-        turns = {workload: options.connections}
+        turns = {workload: min(options.connections, SCAN_CONNECTIONS) if "scan" in workload else options.connections}
         if workload == INDEXED:
             turns[f"{workload}, 1 connection"] = 1
         indexes: list[tuple[str, str]] = []
