@@ -149,7 +149,9 @@ def _refusal(endpoint: Endpoint, path: str, error: ApiError) -> ClientError:
     if error.status == 400 and error.type != NOT_AN_API_ERROR:
         return AccessError(f"{endpoint} refused the request: {printable(error.message).rstrip('. ')}. {ADVICE}")
     if path.endswith((RESET_PATH, CLOCK_PATH)):
-        return RefusedError(f"Nothing was changed: {endpoint} is no test server of trizone up --single-process.")
+        return RefusedError(
+            "Nothing was changed: this is not a test server. Start one with trizone up --single-process."
+        )
     if is_command and error.status == 404:
         return RefusedError(
             f"The server at {endpoint} is too old for this command, or is not a Trizone router; "

@@ -21,6 +21,10 @@ SYNONYMS = {
     "add": "create",
     "rm": "delete",
     "drop": "delete",
+    "backup": "cluster backup",
+    "restore": "cluster restore",
+    "deploy": "stack deploy",
+    "kill": "fault add kill",
 }
 """What other tools call our commands."""
 SHARED_OPTIONS = (
@@ -105,7 +109,7 @@ class Parser(argparse.ArgumentParser):
 
 
 def _meant(word: str, choices: list[str]) -> str | None:
-    return SYNONYMS[word] if SYNONYMS.get(word) in choices else closest(word, choices)
+    return SYNONYMS[word] if word in SYNONYMS and SYNONYMS[word].split()[0] in choices else closest(word, choices)
 
 
 def number_between(low: int, high: int) -> Callable[[str], int]:

@@ -38,7 +38,7 @@ def test_a_running_cluster_is_named_and_left_alone(monkeypatch, capsys):
 @pytest.mark.parametrize(
     ("variables", "end"),
     [
-        ({}, "A cluster runs in /a b, besides 1 other; use it with --data '/a b'."),
+        ({}, "One of 2 local clusters runs in /a b; use it with --data '/a b'."),
         ({"": "http://localhost:2"}, "A cluster runs in /c; use it with --port 2."),
         ({"": "http://localhost:2", "_DYNAMODB": "http://me:secret@localhost:3"}, "--endpoint http://localhost:3."),
         ({"": "https://db.invalid"}, "--data '/a b'."),

@@ -199,7 +199,7 @@ def test_no_other_server_has_the_routes(trizone, capsys):
     (client := connect(trizone)).create_table(**new_table("kept", "id:S"))
     for words in (["reset"], ["clock", "advance", "1"]):
         assert main([*words, "--endpoint", trizone]) == 1
-        assert "is no test server" in capsys.readouterr().err
+        assert "is not a test server" in capsys.readouterr().err
     assert client.list_tables()["TableNames"] == ["kept"]
 
 

@@ -60,6 +60,8 @@ def test_version(capsys: pytest.CaptureFixture[str]) -> None:
     [
         ("staus", "status"),
         ("start", "up"),
+        ("backup nightly", "cluster backup"),
+        ("help restore", "cluster restore"),
         ("user policy putt", "put"),
         ("up --prot=1", "--port"),
         ("node list --jsno", "--json"),

@@ -10,7 +10,6 @@ from contextlib import suppress
 from trizone.client.target import Endpoint, parse_endpoint
 from trizone.errors import NoClusterError, NoRouterError
 from trizone.local.ports import ALL_ADDRESSES, HOST
-from trizone.local.terminal import counted
 
 _VARIABLES = ("AWS_ENDPOINT_URL_DYNAMODB", "AWS_ENDPOINT_URL")
 _THIS_MACHINE = (HOST, ALL_ADDRESSES, "localhost", "::1")
@@ -40,8 +39,8 @@ def other_cluster(tried_port: int | None = None) -> str:
         return ""
     (port, host, data), *others = clusters
     option = f"--port {port}" if host in _THIS_MACHINE else f"--data {shlex.quote(data)}"
-    more = f", besides {counted(len(others), 'other')}" if others else ""
-    return f" A cluster runs in {data}{more}; use it with {option}."
+    subject = f"One of {len(clusters)} local clusters" if others else "A cluster"
+    return f" {subject} runs in {data}; use it with {option}."
 
 
 def _sdk_endpoint() -> tuple[str, Endpoint] | None:
