@@ -75,7 +75,7 @@ def test_starting_a_cluster(command, tmp_path):
 
 @pytest.mark.slow
 def test_following_logs(tmp_path):
-    up, logs, stop = steps("using/commands", "up, stop and logs")[:3]
+    up, logs, stop = steps("using/commands", "Starting and stopping")[:3]
     output = run(tmp_path, up, f"({logs}\n) >log &", "until [ -s log ]; do sleep 0.1; done", stop, "wait $!", "cat log")
     assert "router" in output.splitlines()[-1]
 
