@@ -26,11 +26,7 @@ from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
-from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
-from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
-from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.orders import (
+from trizone.storagenode.replica_orders import (
     Origin,
     first_hard_state,
     founders,
@@ -38,6 +34,10 @@ from trizone.storagenode.replicas.orders import (
     is_log_only,
     is_to_go,
 )
+from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
+from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal

@@ -10,9 +10,9 @@ from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.key_range import KeyRange, Split
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
+from trizone.storagenode.replica_orders import FIRST_VERSION
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.orders import FIRST_VERSION
 from trizone.storagenode.replicas.registry import ChildLog, Replicas
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch

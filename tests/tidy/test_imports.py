@@ -89,7 +89,7 @@ PURE = {
     "router/http": "connection request_queue server",
     "router/items": "",
     "router/partiql": "",
-    "router/reads": "index_wait",
+    "router/reads": "index_catch_up index_wait",
     "router/shapes": "",
     "router/streams": "",
     "router/tables": "",

@@ -100,6 +100,7 @@ class Leader:
     """Whoever leads a partition, or thinks so. Stands for a HostedReplica, as propagation sees it."""
 
     wanted_schema = None
+    is_lazy = False
 
     def __init__(self, id_: int, log: Log, epoch: int) -> None:
         self.unverified_copies: set[object] = set()

@@ -1,4 +1,4 @@
-"""Reads from the catalog how a node's replica begins, and whether it is to be dropped. registry.py acts on that."""
+"""Reads from the catalog how a node's replica begins, and whether it is to be dropped. The registry acts on that."""
 
 from __future__ import annotations
 
