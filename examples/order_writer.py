@@ -12,6 +12,7 @@ import sys
 import time
 import uuid
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import boto3
@@ -40,14 +41,15 @@ def retrying(call: Callable[..., Any], **request: Any) -> Any:
 
 
 def main() -> None:
-    """Create the table and take orders."""
+    """Create the table unless it exists, and take orders."""
     client = boto3.client("dynamodb", endpoint_url=os.environ.get("AWS_ENDPOINT_URL", "http://127.0.0.1:8000"))
-    client.create_table(
-        TableName="orders",
-        BillingMode="PAY_PER_REQUEST",
-        KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
-        AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
-    )
+    with suppress(client.exceptions.ResourceInUseException):
+        client.create_table(
+            TableName="orders",
+            BillingMode="PAY_PER_REQUEST",
+            KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
+            AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
+        )
     client.get_waiter("table_exists").wait(TableName="orders", WaiterConfig={"Delay": 1})
     while True:
         order = str(uuid.uuid4())
