@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -18,6 +19,9 @@ from trizone.router.partiql.parse import parse
 from trizone.router.partiql.planning import parts_of, plan_select
 from trizone.router.partiql.statements import Select
 
+NAME_LENGTH_MAX: Final = 255
+"""Names are cut, because one expression can mention a name of 64 KB a thousand times."""
+_TWO_DIGITS: Final = re.compile(r"\d\D*\d")
 _FORMATS: Final[dict[type, str]] = {
     tree.Between: "{} between {} and {}",
     tree.BeginsWith: "{} begins_with {}",
@@ -102,7 +106,7 @@ def _text(node: tree.Node, value: _SlotText = None, *, is_inner: bool = False) -
         case tree.Value(slot):
             return value(slot) if value else "?"
         case tree.Path(steps):
-            return str(steps[0]) + "".join(_step(each, is_exact=bool(value)) for each in steps[1:])
+            return str(steps[0])[:NAME_LENGTH_MAX] + "".join(_step(each, is_exact=bool(value)) for each in steps[1:])
         case tree.And() | tree.Or():
             parts = dict.fromkeys(text(each, is_inner=True) for each in parts_of(node, type(node)))
             joined = (" and " if isinstance(node, tree.And) else " or ").join(parts)
@@ -120,4 +124,5 @@ def _text(node: tree.Node, value: _SlotText = None, *, is_inner: bool = False) -
 def _step(step: str | int, *, is_exact: bool) -> str:
     if isinstance(step, int):
         return f"[{step}]" if is_exact else "[?]"
-    return f".{step}" if is_exact or sum(map(str.isdigit, step)) <= 1 else ".?"
+    looks_like_value = len(step) > NAME_LENGTH_MAX or _TWO_DIGITS.search(step)
+    return ".?" if looks_like_value and not is_exact else f".{step[:NAME_LENGTH_MAX]}"
