@@ -62,6 +62,16 @@ def test_the_first_region_is_that_of_the_last_start(tmp_path, capsys):
         assert f"There is no cluster in {tmp_path}/data/{names[0]};" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize("kind", ["stack", "table"])
+def test_a_deletion_never_chooses_a_region(kind, tmp_path, capsys):
+    region_ports(tmp_path / "data", names := ["us-east-1", "eu-west-1"], 0)
+    for name in names:
+        (tmp_path / "data" / name).mkdir(exist_ok=True)
+        (tmp_path / "data" / name / "cluster.json").touch()
+    assert main([kind, "delete", "shop", "--delete-items"]) == 2
+    assert "holds several regions; name one" in capsys.readouterr().err
+
+
 @pytest.mark.slow
 def test_a_stack_goes_to_the_first_region_unless_told_otherwise(tmp_path, capsys):
     def run(line):

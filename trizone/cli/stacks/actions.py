@@ -16,6 +16,7 @@ from typing import TextIO
 
 from trizone.cli.stacks.first_region import client_of_first_region
 from trizone.cli.stacks.seeds import wants_seeds
+from trizone.client import client_for
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import (
     NAME_ADVICE,
@@ -94,8 +95,10 @@ def list_stacks(arguments: argparse.Namespace) -> None:
 
 
 def delete(arguments: argparse.Namespace) -> None:
-    """Delete a stack. As on AWS, a missing stack is no error."""
-    client, name = StackClient(_router(arguments), say), arguments.stack_name or arguments.name or ""
+    """Delete a stack. As on AWS, a missing stack is no error. Among several regions, the user must name one."""
+    router = client_for(arguments).router
+    router.probe()
+    client, name = StackClient(router, say), arguments.stack_name or arguments.name or ""
     with _advice():
         existed = client.delete(name, delete_items=arguments.delete_items, confirm=confirm_loss)
     say(f"The stack {name} is deleted." if existed else f"There is no stack {name}.")
