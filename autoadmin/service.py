@@ -255,6 +255,8 @@ class AutoAdmin:
 
     async def _leads(self) -> bool:
         """Whether this member leads; waits a little while that is not decided."""
+        if self.serving:
+            return True
         with suppress(TimeoutError):
             async with asyncio.timeout(DECIDE_SECONDS):
                 await self._until(lambda: self.serving or bool(self._member.leader_address))

@@ -23,7 +23,7 @@ WHOLE_INTERVALS = 30
 """Intervals between full reports. Those in between carry only changes."""
 PAUSES, PAUSE_MAX = 10, 0.1
 """Changes are batched for this multiple of the last report's duration, up to this many seconds."""
-DELETION_PAUSE_SECONDS = 0.003
+DELETION_PAUSE_SECONDS, LAZY_DELETION_PAUSE_SECONDS = 0.003, 0.001
 """On a machine with few cores, the reply to DeleteTable would otherwise wait for all nodes to drop their replicas."""
 BURST_SECONDS = 0.02
 """After a quiet time, this much of the pauses is waived: CreateTable waits for the second or third report."""
@@ -84,8 +84,8 @@ class AdminSession:
         tasks.restarting("report_timer", self._tick)
         try:
             async for update in updates:
-                if update.removed_tables and update.partitions and not update.tables:
-                    await asyncio.sleep(DELETION_PAUSE_SECONDS)
+                if update.removed_tables and not update.tables:
+                    await asyncio.sleep(DELETION_PAUSE_SECONDS if update.partitions else LAZY_DELETION_PAUSE_SECONDS)
                 on_update(update)
                 self._updated_at = self._clock.boottime()
         finally:

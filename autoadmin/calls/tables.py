@@ -132,7 +132,8 @@ class Tables:
         made = topology.internal_table(wanted.internal) if wanted.internal else topology.table_named(wanted.name)
         assert made is not None
         _log.info("table %s is made, with id %d", made.name or made.internal, made.id)
-        await self._until_active(made)
+        if made.status != "ACTIVE":
+            await self._until_active(made)
         record = self._control.topology.tables.get(made.id)
         if record is None or record.table.deleted_name:  # a DeleteTable followed at once, so both have succeeded
             record = topology.tables[made.id]

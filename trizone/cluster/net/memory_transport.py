@@ -23,7 +23,8 @@ class _Pipe:
     def __init__(self) -> None:
         self._messages: deque[bytes] = deque()
         self.closed = False
-        self._changed: set[asyncio.Future[None]] = set()
+        self._loop = asyncio.get_running_loop()
+        self._waiting: list[asyncio.Future[None]] = []
 
     async def put(self, message: bytes) -> None:
         while not self.put_at_once(message):
@@ -54,18 +55,18 @@ class _Pipe:
             self._messages.clear()
         self._wake()
 
-    async def _change(self) -> None:
-        future = asyncio.get_running_loop().create_future()
-        self._changed.add(future)
-        try:
-            await future
-        finally:
-            self._changed.discard(future)
+    def _change(self) -> asyncio.Future[None]:
+        """Return a future that the next change resolves."""
+        if self._waiting and self._waiting[-1].done():  # its wait was cancelled
+            self._waiting.pop()
+        self._waiting.append(future := self._loop.create_future())
+        return future
 
     def _wake(self) -> None:
-        for future in self._changed:
+        for future in self._waiting:
             if not future.done():
                 future.set_result(None)
+        self._waiting.clear()
 
 
 class _MemoryStream:
