@@ -16,7 +16,7 @@ FIRST_VERSION = 1
 
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class InitialState:
     """A replica's initial state: empty, or recovered from the log."""
 
     membership: Membership

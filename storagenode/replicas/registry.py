@@ -27,7 +27,7 @@ from trizone.replication.timing import Timing
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replica_orders import (
-    Origin,
+    InitialState,
     first_hard_state,
     founders,
     is_being_created,
@@ -109,7 +109,7 @@ class Replicas:
         place = topology.partition(found.partition)
         log_only = any(each.is_log_only(found.replica) for each in [membership, *dict(summary.memberships).values()])
         log_only = log_only or is_log_only(place, found.replica)
-        origin = Origin(
+        origin = InitialState(
             membership, found.hard_state, summary, is_new=False, log_only=log_only, doubt_seconds=doubt_seconds
         )
         if log_only:
@@ -284,7 +284,7 @@ class Replicas:
             log.append_membership(partition, child.position, child.membership.encode())
             await self._flushed(store)
             summary = LogSummary(child.position, ((child.epoch, child.position),), child.position + 1)
-            origin = Origin(child.membership, child.hard_state, summary, is_new=True)
+            origin = InitialState(child.membership, child.hard_state, summary, is_new=True)
             hosted = self._add(partition, child.replica, self._topology().partition(partition), origin, store)
             self._peers.opened(hosted)
             self._events.role_changed(hosted)
@@ -328,7 +328,7 @@ class Replicas:
         self._events.role_changed(hosted)
         self._changed(partition.id)
 
-    def _log_opening(self, partition: Partition, place: ReplicaPlace, membership: Membership) -> Origin:
+    def _log_opening(self, partition: Partition, place: ReplicaPlace, membership: Membership) -> InitialState:
         """Append a new replica's first records to the log, and return its initial state."""
         log, hard_state = self._context.log, first_hard_state(partition, place)
         log.open_partition(partition.id, place.replica)
@@ -336,7 +336,7 @@ class Replicas:
             log.append_hard_state(partition.id, hard_state)
         if membership is not UNKNOWN:
             log.append_membership(partition.id, 0, membership.encode())
-        return Origin(membership, hard_state, LogSummary(), is_new=True, log_only=place.log_only)
+        return InitialState(membership, hard_state, LogSummary(), is_new=True, log_only=place.log_only)
 
     def _may_begin_in_memory(self, partition: int, replica: int) -> bool:
         """Otherwise `_opened` waits for space, or checks what an earlier run has left."""
@@ -414,7 +414,7 @@ class Replicas:
                 await self._drop(child)
 
     def _add(
-        self, partition_id: int, replica_id: int, partition: Partition | None, origin: Origin, store: Store
+        self, partition_id: int, replica_id: int, partition: Partition | None, origin: InitialState, store: Store
     ) -> HostedReplica:
         nodes = {} if partition is None else {member.replica: member.node for member in partition.replicas}
         nodes[replica_id] = self._node
