@@ -45,6 +45,8 @@ if TYPE_CHECKING:
 
 PAUSE_S = 0.002
 CATALOG_S = 3.0
+CLEARS_MAX = 200
+"""After this many resets in place a new cluster starts, which frees the logs of the deleted tables."""
 RESTART_S = 0.5
 """How long a service stays down after an essential task failed, as a process does until the launcher restarts it."""
 SEGMENT_BYTES = 4 << 20
@@ -89,6 +91,7 @@ class Services:
         """
         is_simple = replicator is None and auto_admins == 1 and "index_wait_seconds" not in (router_settings or {})
         self._is_lazy = lazy_partitions and is_simple
+        self._clears = 0
         self._adding_followers = asyncio.Lock()
         self._region = region
         self._folder = folder
@@ -151,8 +154,9 @@ class Services:
 
     async def clear(self) -> bool:
         """Empty an idle cluster that has served only small tables. Return False if it must be replaced instead."""
+        self._clears += 1
         is_idle = self._is_lazy and self.faults.is_unused and not self.router.executor.outstanding
-        if not (is_idle and self.auto_admin.serving and await self.auto_admin.clear()):
+        if not (is_idle and self._clears <= CLEARS_MAX and self.auto_admin.serving and await self.auto_admin.clear()):
             return False
         return await self.router.catalog.wait_for(*self.auto_admin.topology.at)
 

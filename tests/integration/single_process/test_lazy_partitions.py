@@ -215,3 +215,12 @@ def test_a_server_that_stops_ends_the_clusters_that_a_reset_would_keep():
     services = asyncio.run(start_and_stop())
     assert not services.running_nodes
     assert not Path(services.nodes[0].settings.data).exists()
+
+
+def test_a_cluster_is_replaced_after_many_resets_in_place(cluster, monkeypatch):
+    monkeypatch.setattr("trizone.launcher.services.CLEARS_MAX", 2)
+    first, is_kept = cluster._services, []
+    for _ in range(3):
+        cluster.reset()
+        is_kept.append(cluster._services is first)
+    assert is_kept == [True, True, False]
