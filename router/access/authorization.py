@@ -36,7 +36,10 @@ from trizone.router.tables.attachments import attachments_of, stream_label, stre
 RESOURCE_STATEMENTS_MAX = 4_096
 CACHED_ALLOWS_MAX = 4_096
 """The size at which a user's cache of allowed requests, `Account.cached_allows`, is cleared."""
-_READ_ACTIONS = tuple(f"dynamodb:{name}" for name in ("Scan", "Query", "GetItem", "BatchGetItem", "PartiQLSelect"))
+_READ_ACTIONS = (
+    SEARCH_ACTION,
+    *(f"dynamodb:{name}" for name in ("Scan", "Query", "GetItem", "BatchGetItem", "PartiQLSelect")),
+)
 _STREAM_ACTIONS = frozenset(
     f"dynamodb:{name}" for name in ("DescribeStream", "GetRecords", "GetShardIterator", "ListStreams")
 )

@@ -44,6 +44,7 @@ READERS = {
     "deniedkeys": ([READ, rule("Deny", "*", **{"ForAnyValue:StringEquals": {"dynamodb:LeadingKeys": "x"}})], ""),
     "deniedget": ([READ, rule("Deny", "dynamodb:GetItem", TABLES + "two")], "one"),
     "deniedindex": ([READ, rule("Deny", "dynamodb:Query", TABLES + "one/index/inverse")], "two"),
+    "deniedsearch": ([READ, rule("Deny", "dynamodb:SearchVectors", TABLES + "one/index/*")], "two"),
     "deniedwrites": ([READ, rule("Deny", "dynamodb:PutItem")], "one two"),
     "deniedbytable": ([READ], "two"),
     "bytag": ([rule("Allow", "dynamodb:Scan", StringEquals={"aws:ResourceTag/team": "a"})], "one"),
