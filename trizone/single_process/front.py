@@ -90,7 +90,9 @@ class Front:
             respond = partial(self._report, owner, request, respond)
         try:
             if request.target.startswith(b"/key/"):
-                raise validation("An endpoint with /key/KEY needs a key, and the option --isolate.")
+                raise validation(
+                    "--key KEY and endpoints with /key/KEY need a key, and a server started with --isolate."
+                )
             if request.target.startswith(_GUARDED):
                 self._guard(request)
             if request.target.startswith(_ROUTES):
