@@ -8,7 +8,7 @@ from typing import Final, Generic, NamedTuple, TypeVar
 
 from trizone.console.model.actions import ApiAction, Json
 from trizone.console.model.paging import Send
-from trizone.design.drafts.entities import NAME_LENGTH_MAX, entities_in, key_prefixes, type_attribute
+from trizone.design.drafts.entities import NAME_LENGTH_MAX, entities_in, key_prefixes, prefix_pattern, type_attribute
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import kind_and_content
 from trizone.dynamo.table import KeySchema
@@ -62,7 +62,7 @@ class EntityTypes:
     """Learns the types from a table's items, as `trizone design init` does, and recognises their entries in indexes."""
 
     def __init__(self, items: Sequence[Item], keys: KeySchema) -> None:
-        self._keys, self._attribute = keys, type_attribute(items)
+        self._keys, self._attribute, self._pattern = keys, type_attribute(items), prefix_pattern(items, keys)
         self._by_key: dict[Hashable, str] = {}
         self._by_prefixes: defaultdict[Hashable, set[str]] = defaultdict(set)
         groups = entities_in(items, [""] * len(items), keys)
@@ -70,7 +70,7 @@ class EntityTypes:
             name = label or self._shared_name(members) or ("other" if len(groups) > 1 else "item")
             for item in members:
                 self._by_key[values_of(item, keys.attributes)] = name
-                self._by_prefixes[key_prefixes(item, keys)].add(name)
+                self._by_prefixes[key_prefixes(item, keys, self._pattern)].add(name)
         self.names = sorted(set(self._by_key.values()))
         self._follows_attribute = {"", *self.names}.issuperset(map(self._declared, items))
 
@@ -80,7 +80,7 @@ class EntityTypes:
             return name
         if self._follows_attribute and (name := self._declared(item)):
             return name
-        alike = self._by_prefixes.get(key_prefixes(item, self._keys), set())
+        alike = self._by_prefixes.get(key_prefixes(item, self._keys, self._pattern), set())
         return min(alike) if len(alike) == 1 else "unknown"
 
     def _declared(self, item: Item) -> str:

@@ -14,7 +14,8 @@ ENTITIES_MAX: Final = 20
 NAME_LENGTH_MAX: Final = 60
 _TYPE_NAMES: Final = ("entitytype", "entity", "itemtype", "recordtype", "objecttype", "typename", "et", "edbe", "type")
 """Without case and underscores, the most telling first. `_et` is DynamoDB-Toolbox's, and `__edb_e__` ElectroDB's."""
-_PREFIX: Final = re.compile(r"#?([^\W\d]+)[#|:]")
+_PREFIX: Final = re.compile(r"#?([^\W\d]+)[#|]")
+_COLON_PREFIX: Final = re.compile(r"#?([^\W\d]+):")
 _WORD: Final = re.compile(r"#?([^\W\d]+)")
 
 
@@ -36,11 +37,16 @@ def type_attribute(items: Sequence[Item]) -> str:
     return next((common[each] for each in _TYPE_NAMES if each in common), "")
 
 
-def key_prefixes(item: Item, keys: KeySchema) -> tuple[str, ...]:
+def prefix_pattern(items: Sequence[Item], keys: KeySchema) -> re.Pattern[str]:
+    """Return the form of the keys' prefixes. Where any ends in # or |, a colon is part of a value, as in acme:7."""
+    return _PREFIX if any(any(key_prefixes(item, keys, _PREFIX)) for item in items) else _COLON_PREFIX
+
+
+def key_prefixes(item: Item, keys: KeySchema, pattern: re.Pattern[str]) -> tuple[str, ...]:
     """Return the words with which the partition key and the sort key begin, each in lower case or empty."""
     first, last = (item[name].get("S", "") for name in (keys.attributes[0], keys.attributes[-1]))
-    owner = _PREFIX.match(first)
-    own = _PREFIX.match(last) or (_WORD.fullmatch(last) if owner and (last.isupper() or last[0:1] == "#") else None)
+    owner = pattern.match(first)
+    own = pattern.match(last) or (_WORD.fullmatch(last) if owner and (last.isupper() or last[0:1] == "#") else None)
     return tuple(each[1].lower() if each else "" for each in (owner, own))
 
 
@@ -51,7 +57,8 @@ def _types(items: Sequence[Item]) -> list[str]:
 
 def _prefixes(items: Sequence[Item], keys: KeySchema) -> list[str]:
     """Such as `order` for USER#1 / ORDER#7, and `profile` for USER#1 / PROFILE."""
-    pairs = [key_prefixes(item, keys) for item in items]
+    pattern = prefix_pattern(items, keys)
+    pairs = [key_prefixes(item, keys, pattern) for item in items]
     owners = Counter(own for _, own in set(pairs))
     return [
         f"{owner}_{own}" if owner and own and own != owner and owners[own] > 1 else own or owner for owner, own in pairs
