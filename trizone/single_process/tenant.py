@@ -76,6 +76,7 @@ class Tenant:
     def handle(self, request: HttpRequest, respond: Respond) -> None:
         """Answer a request, at once or later."""
         self._unanswered[id(request)] = request, respond
+        self.is_idle = False  # a reset may have come since the request was routed here
         if self._due is not None and self._services is not None and request.method in (b"POST", b"PUT"):
             self._starting = start(partial(self._open, self._services, self._due))
             self._services = self._due = None

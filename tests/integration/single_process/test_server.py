@@ -137,6 +137,19 @@ async def test_a_large_body_keeps_its_room_while_it_waits_in_the_monitor_of_a_ch
     await clusters.reset("", None)
 
 
+async def test_a_table_that_is_created_just_behind_a_reset_goes_with_the_next():
+    clusters, answers = tenants.Tenants(ServerOptions()), asyncio.Queue()
+    routed = clusters.of(Owner("", ""))
+    await routed.services()
+    await clusters.reset("", None)
+    headers, body = {b"x-amz-target": b"DynamoDB_20120810.CreateTable"}, json.dumps(new_table("orders", "id:S"))
+    routed.handle(HttpRequest(b"POST", b"/", headers, body.encode()), answers.put_nowait)
+    assert (await answers.get()).status == 200
+    await clusters.reset("", None)
+    assert await clusters.of(Owner("", "")).tables() == {}
+    await clusters.close()
+
+
 async def test_only_so_many_resets_and_advances_wait(monkeypatch):
     monkeypatch.setattr(front, "CHANGES_MAX", 2)
     server, answers = front.Front(ServerOptions()), asyncio.Queue()
