@@ -105,7 +105,7 @@ def _add_options(up: Parser) -> None:
     add(
         "--throttling",
         choices=THROTTLING_MODES,
-        help="choose whether DynamoDB's throughput limits apply (default: off)",
+        help="choose whether DynamoDB's throughput limits apply (default: off, unless trizone throttling changed it)",
     )
     add(
         "--root-status",

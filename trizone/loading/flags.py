@@ -38,7 +38,7 @@ def options_from(arguments: argparse.Namespace) -> ImportOptions:
 def add_import_flags(load: argparse.ArgumentParser) -> None:
     """Add a flag for each field of `ImportOptions`."""
     load.add_argument(
-        "--name", help="load into this table (default: the one that the files name, or the folder's name)"
+        "--name", help="load into this table (default: the one that the files name, or the file's or folder's name)"
     )
     schema = load.add_mutually_exclusive_group()
     schema.add_argument(

@@ -79,7 +79,7 @@ def explanation(action: argparse.Action) -> str:
 
 def _default(action: argparse.Action) -> str:
     value = action.default
-    if action.nargs == 0 or value in (None, "", [], argparse.SUPPRESS):
+    if action.required or action.nargs == 0 or value in (None, "", [], argparse.SUPPRESS):
         return ""
     return f"./{value}" if isinstance(value, Path) else f"{value:g}" if isinstance(value, float) else str(value)
 

@@ -64,6 +64,11 @@ def test_every_option_gives_its_default():
     ]
 
 
+def test_no_required_argument_claims_a_default():
+    needed = [(command, each) for command, each in ARGUMENTS if each.required and each.nargs not in ("*", "...")]
+    assert not [(command.prog, each.dest) for command, each in needed if "default: " in explanation(each)]
+
+
 def test_pages_fit_the_terminal_and_name_every_option_and_subcommand(monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
     for command in COMMANDS:

@@ -47,7 +47,10 @@ def _run(arguments: argparse.Namespace) -> None:
 def add_template_options(command: argparse.ArgumentParser, *, adopts: bool = False) -> None:
     """Add the options that apply to the template in the argument `stack`. `adopts` adds --adopt-tables."""
     add = command.add_argument_group("template options").add_argument
-    add("--name", help="use this name for the stack (default: the name in the template, or its file's name)")
+    add(
+        "--name",
+        help="use this name for the stack (default: the template's own or its file's; the folder's for template.yaml)",
+    )
     add(
         "--parameter",
         type=_parameter,
