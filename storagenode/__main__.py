@@ -7,6 +7,7 @@ import logging
 import os
 import sys
 from collections.abc import Coroutine
+from contextlib import suppress
 from typing import Any
 
 import msgspec
@@ -19,7 +20,7 @@ from trizone.cluster.monitoring.telemetry import process_registry
 from trizone.cluster.net.advertise import advertised, beside
 from trizone.cluster.net.grpc_security import security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
-from trizone.cluster.process import StartError, run_service, settle_garbage
+from trizone.cluster.process import EXIT_CANNOT_START, StartError, run_service, settle_garbage
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.cpu import CpuMeter
 from trizone.cluster.runtime.ephemeral import DurabilityError, claim_folder
@@ -99,6 +100,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         settle_garbage()
         if not settings.ephemeral:
             node.tasks.essential(identity.watch_identity(disk, data))
+            disk.before_creating = lambda: _exit_if_emptied(disk, data)
         running = asyncio.ensure_future(node.run())
         await faults.start(NodeFaults(node).apply)
         stopper = asyncio.ensure_future(stop.wait())
@@ -122,6 +124,16 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         raise StartError(_sentence(broken[0])) from broken[0]
 
 
+def _exit_if_emptied(disk: LocalDisk, directory: str) -> None:
+    """End as a killed process does. A new file in the emptied directory would keep the next process from starting."""
+    try:
+        identity.check_identity(disk, directory)
+    except IdentityError as error:
+        with suppress(OSError):
+            print(_sentence(error), file=sys.stderr, flush=True)
+        os._exit(EXIT_CANNOT_START)
+
+
 def _is_ready(node: StorageNode) -> bool:
     """Whether the node listens and has not been removed from the cluster."""
     return bool(node.address) and node.identity.node not in node.topology.former_nodes
@@ -140,9 +152,9 @@ async def _started(start: Coroutine[Any, Any, None], stop: asyncio.Event) -> boo
     return True
 
 
-def _sentence(failures: BaseExceptionGroup[BaseException]) -> str:
+def _sentence(failures: BaseException) -> str:
     """What went wrong first, as one sentence."""
-    first: BaseException = failures
+    first = failures
     while isinstance(first, BaseExceptionGroup):
         first = first.exceptions[0]
     return f"The storage node stops: {str(first).rstrip('.')}."

@@ -86,16 +86,21 @@ def start_identity(
     return identity
 
 
+def check_identity(disk: Disk, directory: str) -> None:
+    """Raise IdentityError if the directory was emptied or moved."""
+    with suppress(OSError):  # a failing disk is not known to be empty
+        if not disk.exists(f"{directory}/{FILE_NAME}"):
+            raise IdentityError(
+                f"{directory}/{FILE_NAME} was removed while the node ran: "
+                "put the directory back, or start on an empty one to join as a new node."
+            )
+
+
 async def watch_identity(disk: Disk, directory: str) -> None:
     """Raise IdentityError once the directory was emptied or moved. Writes to its open files would still succeed."""
     while True:
         await asyncio.sleep(WATCH_INTERVAL_S)
-        with suppress(OSError):  # a failing disk is not known to be empty
-            if not disk.exists(f"{directory}/{FILE_NAME}"):
-                raise IdentityError(
-                    f"{directory}/{FILE_NAME} was removed while the node ran: "
-                    "put the directory back, or start on an empty one to join as a new node."
-                )
+        check_identity(disk, directory)
 
 
 def accept_loss(disk: Disk, directory: str, cluster_id: str) -> None:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import signal
 import time
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -121,7 +123,8 @@ async def test_a_node_on_a_full_disk_waits_for_room_when_it_starts(cluster: Real
 
 
 @pytest.mark.slow
-async def test_a_node_whose_directory_is_emptied_stops_and_is_rebuilt(tmp_path):
+@pytest.mark.parametrize("creates_files", [False, True])
+async def test_a_node_whose_directory_is_emptied_stops_and_is_rebuilt(tmp_path, creates_files):
     async with running_cluster(tmp_path / "data") as cluster:
         await create_table(client := client_of(cluster))
         await client.close()
@@ -131,6 +134,8 @@ async def test_a_node_whose_directory_is_emptied_stops_and_is_rebuilt(tmp_path):
         (moved := tmp_path / "moved").mkdir()
         for each in list(folder.iterdir()):
             each.rename(moved / each.name)
+        if creates_files:
+            os.kill(pid, signal.SIGTERM)  # a clean stop moves the small stores to the disk
         cluster.wake([pid])
         await cluster.replaced(name, pid)
 

@@ -6,6 +6,7 @@ import errno
 import os
 import shutil
 import uuid
+from collections.abc import Callable
 
 from trizone.cluster.runtime.disk import Volume
 from trizone.cluster.system.files import FINDER_FILE, allocate, mount_id, sync_data, sync_directory
@@ -69,9 +70,13 @@ class LocalDisk:
     """The file system as this process sees it."""
 
     _file = LocalFile
+    before_creating: Callable[[], None] | None = None
+    """If set, it is called before a file or folder may be created, on the thread that does so."""
 
     def open(self, path: str, *, create: bool = False) -> LocalFile:
         """Open for reading and writing. Raises FileNotFoundError unless `create`."""
+        if create and self.before_creating:
+            self.before_creating()
         flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0)
         return self._file(os.open(path, flags, 0o600))
 
@@ -89,6 +94,8 @@ class LocalDisk:
 
     def make_directory(self, path: str) -> None:
         """Create a folder and its parents; no error if it is there."""
+        if self.before_creating:
+            self.before_creating()
         os.makedirs(path, mode=0o700, exist_ok=True)
 
     def rename(self, source: str, target: str) -> None:
