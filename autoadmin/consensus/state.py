@@ -6,6 +6,7 @@ import errno
 import fcntl
 import os
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import partial
 from typing import Protocol
 
@@ -99,15 +100,17 @@ class LmdbState:
         return self._environment
 
     def _with_ballast(self, work: Callable[[], object]) -> None:
-        try:
-            work()
-        except (OSError, lmdb.Error) as error:
-            code = error.errno if isinstance(error, OSError) else getattr(error, "code", 0)
-            if code not in FULL_ERRORS and "SHORT_WRITE" not in str(error):
-                raise
-            self._close_environment()
-            with self._ballast.borrow():
-                work()
+        """Do `work`. On a full disk, free the ballast piece by piece: another program may take what is freed."""
+        for keep in range(ADMIN_BALLAST_BYTES, -1, -ADMIN_BALLAST_BYTES // 8):
+            try:
+                with self._ballast.borrow(keep) if keep < ADMIN_BALLAST_BYTES else nullcontext():
+                    work()
+                break
+            except (OSError, lmdb.Error) as error:
+                code = error.errno if isinstance(error, OSError) else getattr(error, "code", 0)
+                if not keep or (code not in FULL_ERRORS and "SHORT_WRITE" not in str(error)):
+                    raise
+                self._close_environment()
         if self._ballast.held < ADMIN_BALLAST_BYTES and self._disk.free(self._directory) > 4 * ADMIN_BALLAST_BYTES:
             self._ballast.fill()
 

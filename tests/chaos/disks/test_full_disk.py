@@ -17,8 +17,11 @@ from botocore.exceptions import ClientError
 from tests.chaos.harness.real_cluster import free_port
 from tests.chaos.harness.small_disks import small_disks
 from tests.support.launching import Up, eventually, is_alive, status_of, trizone_command
+from trizone.autoadmin.consensus.records import MemberRecord, StateWrite
+from trizone.autoadmin.consensus.state import LmdbState
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.local.data_directory import DataDirectory
+from trizone.replication.messages import Entry
 from trizone.storagenode.storage import stop_files
 
 pytestmark = pytest.mark.slow
@@ -122,6 +125,23 @@ def test_all_disks_full(disks, tmp_path, kind, encrypted):
         client.delete_table(TableName="large")
         eventually(lambda: accepts(client, "small", 40), TIMEOUT_S)
         assert count(client, "small") == 40
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_auto_admin_writes_although_another_program_takes_what_it_frees(disks, tmp_path, monkeypatch, kind):
+    disks.mount(kind, disk := tmp_path / "disk", 320)
+    with closing(LmdbState(str(disks.outside(disk) / "admin"))) as state:
+        commit, fills = state._commit, [disk] * 4
+
+        def commit_after_filling(write):
+            if fills:
+                disks.fill(fills.pop())
+            commit(write)
+
+        monkeypatch.setattr(state, "_commit", commit_after_filling)
+        entry = Entry(1, 1, os.urandom(100_000))
+        state.write(StateWrite(MemberRecord("cluster", 1), (entry,)))
+        assert (list(state.load().entries), fills) == ([entry], [])
 
 
 @pytest.mark.parametrize("kind", KINDS)
