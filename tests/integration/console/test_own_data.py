@@ -84,6 +84,8 @@ def test_the_lab_tries_other_keys_on_the_table(page, url):
     expect(load.locator(".badge")).to_have_text("fine")
     choose(page, "New index on", MARKUP)
     expect(section(page, "Writes to the index (new)")).to_contain_text("150")
+    choose(page, "Sort key", "sum")
+    expect(section(page, "Lookups").locator(".badge.bad")).to_have_text("keys are missing")
     field = page.get_by_role("combobox", name="Table")
     field.fill("missing")
     field.press("Enter")
@@ -103,6 +105,10 @@ def test_requests_are_recorded_in_a_hidden_tab_and_grouped_by_shape(page, url, a
     press(page, "Close")
     press(page, "By shape")
     expect(rows.locator(".widest span")).to_have_text(["Select: type = ?", "full scan", "returns 10 of 20 items read"])
+    fill(page, "Only this table", "Shop")
+    expect(page.get_by_text("No request matches")).to_be_visible()
+    fill(page, "Only this table", "shop")
+    expect(rows).to_have_count(1)
     press(page, "Reset")
     expect(rows).to_have_count(0)
 
@@ -120,6 +126,14 @@ def test_a_page_is_served_while_many_searches_wait(url, endpoint):
         assert not any(each.done() for each in searches)
 
 
+def test_a_long_table_name_leaves_the_split_button_in_view(page, url, api):
+    name = "customer_complaints_with_comments_and_escalations"
+    api.create_and_wait(forms.new_table(name, "", "pk", "S", "sk", "N").request)
+    visit(page, url)
+    expect(page.get_by_role("row", name=name).first).to_contain_text("Split")
+    assert not page.evaluate(OVERFLOW)
+
+
 def test_the_cluster_page_shows_what_happened_before_it_was_opened(page, url, api, endpoint):
     with Faults(endpoint).kill("us-east-1b-1"):
         eventually(lambda: "is down" in str(connect(api.endpoint).status().events))
@@ -127,3 +141,18 @@ def test_the_cluster_page_shows_what_happened_before_it_was_opened(page, url, ap
         expect(section(page, "Events")).to_contain_text("us-east-1b-1 is down")
         expect(section(page, "Latency in ms")).to_contain_text("99th percentile")
         expect(page.get_by_text("in the last five minutes")).not_to_contain_text(": 0.")
+
+
+def test_the_first_page_of_events_has_room_for_a_failure_and_its_elections(page, url, api, endpoint):
+    def events():
+        return [text for _, text in connect(api.endpoint).status().events]
+
+    def count(change):
+        return sum(change in each for each in events())
+
+    while len(events()) < 8:  # a failure, a return, and three rounds of elections after each
+        eventually(lambda: count("is down") == count("is up again"))
+        with Faults(endpoint).kill("us-east-1b-1"):
+            eventually(lambda: count("is down") > count("is up again"))
+    visit(page, url)
+    expect(section(page, "Events").locator("tbody tr").nth(7)).to_be_visible()

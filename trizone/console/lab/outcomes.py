@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 from trizone.console.model.actions import ApiAction, Json
+from trizone.console.model.cells import escape_invisible
 from trizone.design.file.reading import design_of
 from trizone.design.findings import hot_partition
 from trizone.design.prediction import Prediction
@@ -52,6 +53,13 @@ def load_view(load: PartitionLoad) -> LoadView:
         remedy = "No single key is too busy, so more partitions can carry it. Raise the warm throughput beforehand."
         return LoadView(load, "warn", "needs more partitions", text, remedy)
     return LoadView(load, "good", "fine", text)
+
+
+def key_label(key: str) -> str:
+    """Return the value of a key such as `storeId = "S01"`, with its quotes only if they are needed to read it."""
+    value = escape_invisible(key.partition(" = ")[2])
+    bare = value.removeprefix('"').removesuffix('"')
+    return bare if bare == bare.strip() and '"' not in bare else value
 
 
 def create_action(document: Json) -> ApiAction:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final, TypeAlias
@@ -25,6 +26,8 @@ _BAD: Final = {
     "remove",
 }
 _BAD_KEY: Final = {"locked", "inaccessible_encryption_credentials"}
+_INVISIBLE: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u200b\u202a-\u202e\u2066-\u2069\ufeff]")
+"""Joiners are not among these, because emoji and several scripts need them."""
 
 
 class GridCell(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -66,6 +69,11 @@ def table_link(name: str) -> GridCell:
     if name.endswith(DELETED_MARK):
         return GridCell(name, "muted")
     return GridCell(name, link=f"/tables/{name.partition('/')[0]}") if name else GridCell("internal", "muted")
+
+
+def escape_invisible(text: str) -> str:
+    """Escape the characters that a browser would hide, or that would reverse the text after them."""
+    return _INVISIBLE.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
 
 
 def count_text(count: int | None) -> str:

@@ -161,7 +161,7 @@ class ClusterPicture:
         return [
             *(table_link(each.table), str(each.partition)),
             badge("splitting" if each.splitting and state == "ok" else state),
-            *(each.leader or UNKNOWN, ", ".join(replica.node for replica in others)),
+            *(each.leader or UNKNOWN, GridCell(", ".join(replica.node for replica in others), "followers")),
             *(count_text(each.items), size_or_unknown(each.size_bytes)),
             *(rate_text(each.read_units), rate_text(each.write_units)),
             GridCell("Split", action=f"{each.partition} {each.table}") if _may_split(each) else "",

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterator, Sequence
 from heapq import nsmallest
 from itertools import takewhile
 from typing import Final, NamedTuple
 
-from trizone.console.model.cells import Cells, GridCell, lines
+from trizone.console.model.cells import Cells, GridCell, escape_invisible, lines
 from trizone.console.model.cluster_view import COLOURS
 from trizone.console.model.sampling import EntityTypes, values_of
 from trizone.console.model.values import CELL_LENGTH_MAX, key_text, value_text
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.keys import encode_sort, kind_and_content
-from trizone.dynamo.table import KeySchema
 from trizone.dynamo.values import Item
 from trizone.local.terminal import counted
 
@@ -39,12 +40,19 @@ class ItemPreview(NamedTuple):
 
 
 class DataModel:
-    """Groups items by the `keys` of the table or of an index. The rows' actions are positions in `items`."""
+    """Groups items by the keys of the table or of its `index`. The rows' actions are positions in `items`."""
 
     def __init__(
-        self, previews: Sequence[ItemPreview], keys: KeySchema, types: EntityTypes, *, is_one_collection: bool = False
+        self,
+        previews: Sequence[ItemPreview],
+        table: TableSpec,
+        types: EntityTypes,
+        index: str = "",
+        *,
+        is_one_collection: bool = False,
     ) -> None:
-        self._keys = keys
+        self._keys = keys = (table.indexes[index] if index else table).keys
+        self._table_key, self._all_keys = table.key(), table.attribute_types
         self._previews = sorted(
             previews, key=lambda each: [encode_sort(*kind_and_content(each.item[name])) for name in keys.attributes]
         )
@@ -85,10 +93,12 @@ class DataModel:
             ]
 
     def _attributes(self, preview: ItemPreview) -> Iterator[GridCell]:
-        for name, value in preview.item.items():
+        """Yield the item's own attributes, and then the keys that it has in the table or in other indexes."""
+        for name, value in sorted(preview.item.items(), key=lambda each: each[0] in self._all_keys):
             if name not in self._keys.attributes:
                 kind, content = kind_and_content(value)
-                yield GridCell(content, f"code type-{kind}", label=name)
+                text = value_text(value) if name in self._table_key else content
+                yield GridCell(text, f"code type-{kind}", label=escape_invisible(name))
         if preview.omitted:
             yield GridCell(f"and {preview.omitted:,} more", "muted")
 
@@ -98,7 +108,7 @@ class DataModel:
         counts = Counter(each for item in items for each in item if each not in self._keys.attributes)
         names = [each + ("" if count == len(items) else "?") for each, count in counts.most_common(ATTRIBUTES_MAX)]
         patterns = (GridCell(f"{each}: {_pattern(items, each)}", "code") for each in self._keys.attributes)
-        attributes = GridCell(", ".join(names + ["…"] * (len(counts) > len(names))))
+        attributes = GridCell(escape_invisible(", ".join(names + ["…"] * (len(counts) > len(names)))))
         return [lines(self._chip(name)), lines(*patterns), lines(attributes, style="widest"), f"{len(items):,}"]
 
     def _key_text(self, at: int, names: Sequence[str]) -> str:
@@ -112,4 +122,5 @@ def _pattern(items: Sequence[Item], name: str) -> str:
     """Return the only value of an attribute, or the beginning that its values share, such as `ORDER#…`."""
     first, *others = {value_text(each[name]) for each in items}
     shared = "".join(each[0] for each in takewhile(lambda each: len(set(each)) == 1, zip(first, *others, strict=False)))
-    return shared.rstrip("0123456789") + "…" if others else first
+    prefix = shared[: shared.rfind("#") + 1] or re.split(r"\d", shared)[0]  # ids and dates begin alike by chance
+    return (prefix if "S" in items[0][name] else "") + "…" if others else first

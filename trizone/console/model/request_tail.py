@@ -18,7 +18,7 @@ from trizone.cluster.monitoring.request_feed import (
     RequestRecord,
     units_text,
 )
-from trizone.console.model.cells import UNKNOWN, Cells, GridCell, lines, share
+from trizone.console.model.cells import UNKNOWN, Cells, GridCell, escape_invisible, lines, share
 from trizone.design.costs import Prices
 from trizone.local.terminal import counted
 
@@ -146,4 +146,5 @@ def _asked(part: RequestPart) -> list[GridCell]:
     text = part.expression or part.shape
     key = next((each for each in part.keys[:1] if each not in text), "")  # a Query's expression has its key
     members = GridCell(counted(part.members, "item") if part.members > 1 else "", "muted small")
+    key, text = escape_invisible(key), escape_invisible(text)
     return [members, GridCell(key, "code"), GridCell(text, "code muted" if key else "code")]

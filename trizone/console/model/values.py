@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from trizone.console.model.cells import Cells, GridCell
+from trizone.console.model.cells import Cells, GridCell, escape_invisible
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import AttributeValue, Item, canonical_item, canonical_value
 from trizone.formats.plain_json import brief_text, parse_exact, parse_plain, plain_text
@@ -63,8 +63,14 @@ def blank_item(key_types: Mapping[str, str]) -> Item:
 
 
 def value_text(value: AttributeValue) -> str:
-    """The beginning of a value. Only a blank string has quotes, and a long list of numbers has its length."""
-    text: str = value["S"] if value.get("S", "").strip() else brief_text(value, CELL_LENGTH_MAX)
+    """Return the beginning of a value, and the length of a long list of numbers.
+
+    A string has quotes only if it is empty, or has outer spaces or invisible characters.
+    """
+    string: str = value.get("S", "")
+    text = string[: CELL_LENGTH_MAX + 1]
+    if not string or string != string.strip() or text != escape_invisible(text):
+        text = escape_invisible(brief_text(value, CELL_LENGTH_MAX))
     if (
         len(text) > CELL_LENGTH_MAX
         and len(elements := value.get("L", ())) > 2

@@ -85,14 +85,14 @@ class _ClusterMap:
                 self._events = CellGrid(
                     ("Event", "Time"),
                     "Elections and failures appear here.",
-                    page_rows=6,
+                    page_rows=12,  # the elections after one failure and return take six rows or more
                     row_of=lambda event: [GridCell(event[1], "wrapped"), GridCell(time_text(event[0]), "muted")],
                 )
             with card("In progress"):
                 self._work = CellGrid(
                     ("Kind", "Subject", "Progress"), "No moves, splits, repairs or faults.", page_rows=6
                 )
-        with card("Partitions"):
+        with card("Partitions").classes("partitions"):
             with box("line"):
                 self._filter = text_field("Filter by table or leader").on_value_change(self._show_partitions)
             self._partitions = CellGrid(

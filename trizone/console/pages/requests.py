@@ -26,6 +26,7 @@ from trizone.errors import AccessError
 
 POLL_S: Final = 0.5
 _EMPTY: Final = "Run your application, and its requests appear here."
+_NO_MATCH: Final = "No request matches the filter. A table needs its exact name."
 _NO_VALUES: Final = "Keys and values are not captured. To see them, start the cluster with --set capture_values=true."
 
 
@@ -88,6 +89,7 @@ class RequestList:
 
     def _show(self) -> None:
         tail, table, errors = self._tail, self._table.value.strip(), bool(self._errors.value)
+        self._grid.set_empty(_NO_MATCH if table else "No failed requests." if errors else _EMPTY)
         if self._mode.value == "Latest":
             self._grid.show(each for each in tail.records if each.matches(table or None, errors=errors))
         else:

@@ -6,13 +6,15 @@ import pytest
 
 from trizone.cluster.monitoring.request_feed import FeedPage, RequestPart, RequestRecord
 from trizone.cluster.monitoring.traffic import TrafficPage
+from trizone.console.lab.outcomes import key_label
 from trizone.console.lab.own_table import KeyChoice, TableSample
 from trizone.console.model import forms
 from trizone.console.model.actions import ApiAction
 from trizone.console.model.data_model import DataModel, ItemPreview
-from trizone.console.model.request_tail import SHAPES_MAX, RequestTail, shape_row
+from trizone.console.model.request_tail import SHAPES_MAX, RequestTail, request_row, shape_row
 from trizone.console.model.sampling import SEGMENTS, EntityTypes, read_sample
 from trizone.console.model.traffic_view import traffic_charts
+from trizone.console.model.values import value_text
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema
 from trizone.formats.plain_json import brief_text, plain_text
@@ -63,7 +65,7 @@ def test_many_items_of_one_type_hide_no_other_type():
     items = [item(f"CUSTOMER#{at}", "PROFILE") for at in range(100)]
     items += [item("SHOP#1", f"ORDER#{at}", **({"note": "x"} if at else {})) for at in range(100)]
     items += [item("SHOP#1", "STAFF#1")]
-    model = DataModel([ItemPreview.of(TABLE.key(), each) for each in items], TABLE.keys, EntityTypes(items, TABLE.keys))
+    model = DataModel([ItemPreview.of(TABLE.key(), each) for each in items], TABLE, EntityTypes(items, TABLE.keys))
     assert {row[1].parts[1].text for row in model.rows[:10]} == {"profile", "order", "staff"}
     orders = [part.text for cell in model.type_rows[0][:3] for part in cell.parts]
     assert orders == ["order", "PK: SHOP#1", "SK: ORDER#…", "note?"]
@@ -102,3 +104,43 @@ def test_the_histories_of_routers_are_aligned_and_added():
     assert [each["data"] for each in charts.latency["series"]] == [[[-5, 0.5], [0, None]], [[-5, 1.98], [0, None]]]
     assert charts.errors["series"][0]["data"] == [[-5, 3], [0, 0]]
     assert "1 of 2 routers" in charts.note
+
+
+@pytest.mark.parametrize(
+    ("string", "shown"),
+    [("a b", "a b"), ("a ", '"a "'), ("a\n", r'"a\n"'), ("a\u202ebc", r'"a\u202ebc"'), ("👩\u200d💻", "👩\u200d💻")],
+)
+def test_outer_spaces_and_invisible_characters_can_be_seen(string, shown):
+    assert value_text({"S": string}) == shown
+
+
+def test_keys_in_requests_and_in_the_lab_hide_no_character():
+    record = RequestRecord(0, "GetItem", "t", 200, "", "", 1.0, "", parts=(RequestPart("t", keys=('k = "\u202e"',)),))
+    assert request_row(record)[2].parts[0].text == r'k = "\u202e"'
+    assert [key_label(f'k = "{each}"') for each in ("a", " ", "\u202e")] == ["a", '" "', r"\u202e"]
+
+
+def indexed_model(items, index):
+    indexes = (Index(name="by_g", keys=KeySchema(("G",)), projection="ALL"),)
+    table = replace(TABLE, global_indexes=indexes, attribute_types=TABLE.attribute_types | {"G": "S"})
+    previews = [ItemPreview.of(table.key() | table.key(index), each) for each in items]
+    return DataModel(previews, table, EntityTypes(items, table.keys), index)
+
+
+@pytest.mark.parametrize(("index", "keys"), [("", [("G", "g")]), ("by_g", [("PK", '" "'), ("SK", "s")])])
+def test_other_keys_follow_the_attributes_and_read_like_them(index, keys):
+    (row,) = indexed_model([item(" ", "s", G="g", name=" ")], index).rows
+    assert [(each.label, each.text) for each in row[2].parts] == [("name", '" "'), *keys]
+
+
+@pytest.mark.parametrize(
+    ("kind", "values", "pattern"),
+    [
+        ("S", ("p#2020-06-21T19:18", "p#2020-06-21T19:20"), "p#…"),
+        ("S", ("day2020-06", "day2020-07"), "day…"),
+        ("B", ("/wA=", "/wE="), "…"),
+    ],
+)
+def test_a_key_pattern_does_not_end_within_a_value(kind, values, pattern):
+    (row,) = indexed_model([item("a", "") | {"SK": {kind: each}} for each in values], "").type_rows
+    assert row[1].parts[1].text == f"SK: {pattern}"

@@ -93,7 +93,8 @@ def _draw_results(outcome: KeyOutcome) -> None:
         with box("line"):
             text("Lookups", tag="h2")
             lost = outcome.overwritten
-            text("keys are not unique" if lost else "keys are unique", f"badge {'bad' if lost else 'good'}")
+            flaw = "keys are not unique" if lost else "keys are missing" if outcome.keyless else ""
+            text(flaw or "keys are unique", f"badge {'bad' if flaw else 'good'}")
             text("items for one value, on average", "muted small push")
         if lost:
             draw_note(f"{counted(lost, 'item')} would be overwritten.", "Choose a sort key that tells them apart.")

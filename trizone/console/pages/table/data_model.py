@@ -81,8 +81,7 @@ class _ModelTab:
         own_types = EntityTypes([each.item for each in sample.items], table.keys)
         if not index and not is_query:  # an index may lack the attributes that tell the types
             self._types = own_types
-        keys = (table.indexes[index] if index else table).keys
-        model = DataModel(sample.items, keys, self._types or own_types, is_one_collection=is_query)
+        model = DataModel(sample.items, table, self._types or own_types, index, is_one_collection=is_query)
         extent = "" if sample.is_whole else "The first " if is_query else "A sample of "
         counts = f"{counted(len(model.items), 'item')} under {counted(model.collections, 'partition key')}"
         return model, f"{extent}{counts} · {sample.units:,g} RCU"
