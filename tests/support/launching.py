@@ -45,8 +45,18 @@ def version_at(commit: str, folder: Path) -> Sequence[str]:
 
 
 def finished(*arguments: str, timeout: float = 30) -> subprocess.CompletedProcess[str]:
-    """A command that ends by itself."""
-    return subprocess.run(trizone_command(*arguments), capture_output=True, text=True, timeout=timeout, check=False)
+    """Run a command that ends by itself.
+
+    Linux shares the CPU among sessions first, and each service has one. In pytest's, a status can take 20 s.
+    """
+    return subprocess.run(
+        trizone_command(*arguments),
+        capture_output=True,
+        text=True,
+        timeout=timeout,
+        check=False,
+        start_new_session=True,
+    )
 
 
 def eventually(what: Callable[[], T], timeout: float = 20.0) -> T:
