@@ -9,6 +9,7 @@ import json
 import subprocess
 import sys
 import uuid
+from threading import RLock
 
 import pytest
 
@@ -292,15 +293,18 @@ def test_an_export_that_fails_at_any_file_leaves_nothing_that_looks_whole(
 
 
 def recreate_before(operation, client, name, monkeypatch):
-    """Replace the table just before the command's first request of this kind."""
-    send, pending = RouterClient.send, [name]
+    """Replace the table just before the command's first request of this kind. None of its threads sees the gap."""
+    send, pending, turn = RouterClient.send, [name], RLock()
 
     def overtaken(self, called, *arguments):
-        if called == operation and pending:
-            client.delete_table(TableName=pending.pop())
-            client.get_waiter("table_not_exists").wait(TableName=name, WaiterConfig={"Delay": 0.02, "MaxAttempts": 999})
-            RouterClient(self.endpoint).create_and_wait({"TableName": name, **KEYS})
-        return send(self, called, *arguments)
+        with turn:
+            if called == operation and pending:
+                client.delete_table(TableName=pending.pop())
+                client.get_waiter("table_not_exists").wait(
+                    TableName=name, WaiterConfig={"Delay": 0.02, "MaxAttempts": 999}
+                )
+                RouterClient(self.endpoint).create_and_wait({"TableName": name, **KEYS})
+            return send(self, called, *arguments)
 
     monkeypatch.setattr(RouterClient, "send", overtaken)
 
