@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from typing import Final, TypeVar
 
 T = TypeVar("T")
@@ -17,10 +18,24 @@ _PLACES: Final = threading.Semaphore(JOBS_MAX)
 
 async def run_long_job(job: Callable[[], T]) -> T:
     """Run the blocking `job` and return its result. Raises ValueError instead if too many are running."""
+    _take_place()
+    future = _THREADS.submit(job)
+    future.add_done_callback(lambda _: _PLACES.release())  # a cancelled caller leaves the thread running
+    return await asyncio.wrap_future(future)
+
+
+@contextmanager
+def counted_as_long_job() -> Iterator[None]:
+    """Take a job's place for work that needs no thread. Raises ValueError if too many are running."""
+    _take_place()
+    try:
+        yield
+    finally:
+        _PLACES.release()
+
+
+def _take_place() -> None:
     if not _PLACES.acquire(blocking=False):
         raise ValueError(
             f"The console is already reading, emptying or filling {JOBS_MAX} tables; try again when one is done."
         )
-    future = _THREADS.submit(job)
-    future.add_done_callback(lambda _: _PLACES.release())  # a cancelled caller leaves the thread running
-    return await asyncio.wrap_future(future)

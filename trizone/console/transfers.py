@@ -9,6 +9,7 @@ from typing import Final
 import orjson
 
 from trizone.client.router_client import RouterClient
+from trizone.console.long_jobs import counted_as_long_job
 from trizone.console.model.actions import ApiAction
 from trizone.console.model.paging import all_items
 from trizone.console.operations import check_table_id
@@ -73,6 +74,7 @@ async def import_upload(session: ConsoleSession, file: Path, options: ImportOpti
     """Import a file as the signed-in user, and return whether that was complete, and a report.
 
     The file must be in a temporary folder of its own. Cancelling the call kills the import's process.
+    Raises ValueError if too many long jobs are running.
     """
     warnings: list[str] = []
 
@@ -83,7 +85,8 @@ async def import_upload(session: ConsoleSession, file: Path, options: ImportOpti
     variables = session.variables | {"AWS_CA_BUNDLE": session.options.ca_bundle}
     job = ImportJob(session.endpoint, variables, Path(file.name), options)
     try:
-        result = await import_in_worker(job, file.parent, note)
+        with counted_as_long_job():
+            result = await import_in_worker(job, file.parent, note)
         complete, lines = result.complete, [*(table.summary() for table in result.tables), *warnings]
     except CommandError as error:
         complete, lines = False, [*warnings, str(error)]

@@ -3,14 +3,17 @@
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 
 from trizone.console import cluster_backups
-from trizone.console.long_jobs import JOBS_MAX, run_long_job
+from trizone.console.long_jobs import JOBS_MAX, counted_as_long_job, run_long_job
+from trizone.console.transfers import import_upload
 from trizone.errors import AccessError
+from trizone.loading.options import ImportOptions
 
 
 def test_long_jobs_leave_the_pages_their_threads_and_a_further_one_is_refused():
@@ -29,11 +32,15 @@ def test_long_jobs_leave_the_pages_their_threads_and_a_further_one_is_refused():
         await asyncio.wait([first])
         with pytest.raises(ValueError, match="try again when one is done"):
             await run_long_job(refused)
+        with pytest.raises(ValueError, match="try again when one is done"):
+            await import_upload(Mock(variables={}), Path("items.csv"), ImportOptions())
         release.set()
         assert (all(await asyncio.gather(*others)), refused.called) == (True, False)
         for _ in range(JOBS_MAX + 1):  # a failure frees its place too
             with pytest.raises(ZeroDivisionError):
                 await run_long_job(lambda: 1 / 0)
+            with pytest.raises(KeyError), counted_as_long_job():
+                raise KeyError
 
     asyncio.run(scene())
 

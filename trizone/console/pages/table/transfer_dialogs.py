@@ -173,8 +173,12 @@ class ImportDialog:
             if self._header is not None:
                 await self._header.check_same_table()
             self._report.text = "Importing…"
-            await self._file.save(file)
-            complete, self._report.text = await import_upload(self._session, file, options)
+            try:
+                await self._file.save(file)
+                complete, report = await import_upload(self._session, file, options)
+            finally:
+                self._report.text = ""
+            self._report.text = report
             self._session.monitor.invalidate()
             if not complete:
                 raise ValueError(_INCOMPLETE)
