@@ -70,6 +70,7 @@ class RouterFaults:
     ) -> None:
         """`add_followers` is awaited before a fault that acts on storage nodes, in a cluster with lazy partitions."""
         self._add_followers = add_followers
+        self._awaiting_followers = asyncio.Lock()
         self._clock = clock
         self._transport = transport
         self.active = False
@@ -117,10 +118,16 @@ class RouterFaults:
         """Check a fault, do what its kind needs beforehand, and set it in the whole region. Return its status."""
         self._check_allowed()
         await self._catalog.refresh()
+        check_fault(fault, self._catalog.topology, self._operations, self._catalog.regions)
+        if (add_followers := self._add_followers) is None or fault.kind in REQUEST_KINDS:
+            return await self._set(fault)
+        async with self._awaiting_followers:
+            await add_followers()
+            self._add_followers = None  # no later partition is lazy
+            return await self._set(fault)
+
+    async def _set(self, fault: Fault) -> Sequence[FaultStatus]:
         topology = self._catalog.topology
-        check_fault(fault, topology, self._operations, self._catalog.regions)
-        if self._add_followers is not None and fault.kind not in REQUEST_KINDS:
-            await self._add_followers()
         if fault.kind == "stale-index":  # it is to hide only later writes
             tables = filter(None, map(self._catalog.find, [fault.table] if fault.table else topology.table_names()))
             await asyncio.gather(*(let_indexes_catch_up(table, self._executor) for table in tables))
@@ -139,6 +146,9 @@ class RouterFaults:
     async def clear(self, id_: int | None = None) -> Sequence[FaultStatus]:
         """End one fault or all, and return them."""
         self._check_allowed()
+        if id_ is None:
+            async with self._awaiting_followers:  # or an earlier fault would begin after this call, and stay
+                pass
         return await self._agent.command(ClearFaults(id_), COMMAND_TIMEOUT_S)
 
     async def _serve(self, request: HttpRequest) -> bytes:

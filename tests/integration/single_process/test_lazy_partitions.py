@@ -16,6 +16,7 @@ from trizone.client.target import parse_endpoint
 from trizone.cluster.clients.survey import PATH, Survey
 from trizone.cluster.wire import node_pb2
 from trizone.launcher import followers
+from trizone.router.faults.api import RouterFaults
 from trizone.single_process.front import NOBODY, Front
 from trizone.single_process.options import ServerOptions
 from trizone.storagenode.feeds import reader_loop
@@ -131,6 +132,18 @@ def test_the_most_lazy_partitions_get_their_followers_and_survive_a_kill(cluster
         put(client, [1], name)
     cluster.kill(cluster.nodes[0])
     assert [ids(client, name, ConsistentRead=True) for name in names] == [[1]] * len(names)
+
+
+def test_clearing_also_ends_a_fault_that_still_waits_for_followers(cluster, client, monkeypatch):
+    create(client)
+    is_waiting, is_clearing, advance, clear = Event(), Event(), followers._advance, RouterFaults.clear
+    monkeypatch.setattr(followers, "_advance", lambda *it: is_waiting.set() or (is_clearing.is_set() and advance(*it)))
+    monkeypatch.setattr(RouterFaults, "clear", lambda *it: is_clearing.set() or clear(*it))
+    with ThreadPoolExecutor() as pool:
+        adding = pool.submit(cluster.faults.disk_full)
+        assert is_waiting.wait(60)
+        cluster.faults.clear()
+        assert not adding.result().active
 
 
 def test_tables_that_follow_a_fault_of_a_node_begin_with_all_replicas(cluster, client):
