@@ -62,7 +62,7 @@ def test_sigterm_ends_all_stages_and_fails_the_tier(tmp_path):
     program = """if True:
         from tests.tiers import __main__, plans
         waiting = ("sh", "-c", 'echo $$ >>"$1"; exec sleep 9999')
-        plans.standard = lambda: [plans.Stage("one", waiting, True), plans.Stage("two", waiting)]
+        plans.standard = lambda: [plans.Stage("one", waiting, True), plans.Stage("two", waiting, favoured=True)]
         raise SystemExit(__main__.main())"""
     (pids := tmp_path / "pids").touch()
     with subprocess.Popen([sys.executable, "-c", program, "standard", pids], cwd=ROOT, stdout=subprocess.PIPE) as tier:

@@ -20,6 +20,8 @@ class Stage(NamedTuple):
     name: str
     command: tuple[str, ...]
     background: bool = False
+    favoured: bool = False
+    """Whether its tests start so many services that they need a larger share of the CPU."""
 
 
 def standard() -> list[Stage]:
@@ -27,7 +29,8 @@ def standard() -> list[Stage]:
 
 
 def full() -> list[Stage]:
-    return [*_stages((*CLUSTERS, "tests/clients")), Stage("containers", ("tools/test-compose", "-m", ""))]
+    computing, clusters, unit = _stages((*CLUSTERS, "tests/clients"))
+    return [computing, clusters._replace(favoured=True), unit, Stage("containers", ("tools/test-compose", "-m", ""))]
 
 
 def soak(now: float, minutes: float) -> list[Stage]:

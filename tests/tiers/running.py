@@ -14,6 +14,8 @@ from tests.tiers.plans import Stage
 from tests.tiers.summary import INTERRUPTED, Finished, Result
 
 GRACE_S = 30
+FAVOURED_NICE = -7
+"""As much CPU as five services get, for the workers with their clients and in-process clusters."""
 
 
 def run_stages(stages: Sequence[Stage], arguments: Sequence[str]) -> list[Finished]:
@@ -29,14 +31,26 @@ def run_stages(stages: Sequence[Stage], arguments: Sequence[str]) -> list[Finish
                     stdin=subprocess.DEVNULL,
                     stdout=subprocess.PIPE if stage.background else None,
                     stderr=subprocess.STDOUT,
-                    process_group=0,
+                    process_group=None if stage.favoured else 0,
+                    start_new_session=stage.favoured,
                 )
+                if stage.favoured:
+                    _favour_session(processes[stage].pid)
                 if not stage.background:
                     statuses[stage] = _follow(stage, processes[stage])
             statuses |= {stage: _follow(stage, processes[stage]) for stage in stages if stage.background}
         except KeyboardInterrupt:
             _interrupt([process for process in processes.values() if process.poll() is None])
         return [Finished(each.name, statuses.get(each, INTERRUPTED), _read(Path(folder, each.name))) for each in stages]
+
+
+def _favour_session(pid: int) -> None:
+    """Raise a session's share of the CPU, where Linux divides it among sessions first. Only root may.
+
+    Each service has a session, so a cluster with three regions would leave all of pytest a twentieth of the CPU.
+    """
+    with suppress(OSError):
+        Path(f"/proc/{pid}/autogroup").write_text(str(FAVOURED_NICE))
 
 
 def _follow(stage: Stage, process: subprocess.Popen) -> int:
