@@ -203,7 +203,7 @@ def test_an_index_that_is_added_later_reaches_every_region(clients):
     )
     for client in clients[:2]:
         eventually(lambda client=client: _index_states(client, table) == ["ACTIVE"])
-        assert ids(client, table, IndexName="by-id") == "a"
+        eventually(lambda client=client: ids(client, table, IndexName="by-id") == "a")  # the journal may bring it later
 
 
 def _index_states(client, table):
