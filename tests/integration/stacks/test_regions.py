@@ -110,7 +110,7 @@ def test_a_replica_never_counts_as_empty(stack, cluster, tmp_path, capsys, monke
     command = ["stack", "deploy", str(file), "--endpoint", cluster.endpoint]
     assert (main(command), len(stack.table()["Replicas"])) == (1, 1)
     assert f"the replica in {OTHER} is deleted" in capsys.readouterr().out
-    monkeypatch.setattr("trizone.cli.stacks.actions._confirm", lambda _: None)
+    monkeypatch.setattr("trizone.cli.stacks.actions.confirm_loss", lambda _: None)
     assert (main(command), "Replicas" in stack.table()) == (0, False)
 
 
@@ -120,7 +120,7 @@ def test_a_guarded_creation_rolls_back_and_a_confirmed_deletion_ends(stack, clus
     refuse("UpdateTimeToLive")
     assert stack.deploy(Orders=global_table(OTHER), New=global_table(OTHER, **TTL)) == "UPDATE_ROLLBACK_COMPLETE"
     stack.fill()
-    monkeypatch.setattr("trizone.cli.stacks.actions._confirm", lambda _: None)
+    monkeypatch.setattr("trizone.cli.stacks.actions.confirm_loss", lambda _: None)
     assert (main(["stack", "delete", stack.name, "--endpoint", cluster.endpoint]), stack.tables()) == (0, [])
 
 
