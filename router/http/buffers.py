@@ -118,14 +118,14 @@ class BodyIntake:
             _grant(first, now)
             first.proceed()
 
-    def tick(self, now: float) -> None:
-        """Refuse the bodies that have waited too long, and take back the room of slow ones."""
+    def tick(self, now: float, *, has_stalled: bool = False) -> None:
+        """Refuse the bodies that have waited too long. Take back the room of slow ones, unless the router was slow."""
         for size_class in self._classes:
             for each in [each for each in size_class.waiting if now - each.asked_at >= self._wait_seconds]:
                 del size_class.waiting[each]
                 each.is_refused = True
                 each.proceed()
-            for each in [each for each in size_class.reserved if each.has_lapsed(now)]:
+            for each in [each for each in size_class.reserved if each.has_lapsed(now) and not has_stalled]:
                 self.release(each, now)
 
 

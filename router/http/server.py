@@ -25,6 +25,8 @@ REQUEST_SECONDS = 30
 """The timeout for receiving a whole request, and for the client to read a response."""
 IDLE_SECONDS = 300
 TICK = 1.0
+STALL_SECONDS = 0.5
+"""A tick that is this late shows a stall of the router, as when it parses one of the largest bodies."""
 WAIT_SECONDS = 20.0
 SMALL_READ_BYTES, LARGE_READ_BYTES = 16 << 10, 256 << 10
 """How much is read from a socket at once. Only a body that has its room is read in large parts."""
@@ -64,6 +66,7 @@ class HttpServer:
         self.headers_max = headers_max
         self.body_max = body_max
         self.now = 0
+        self._stalled_s = 0.0
         self.preamble = b""
         self.clock = clock
         self._request_seconds = request_seconds
@@ -85,11 +88,15 @@ class HttpServer:
         """Open connections."""
         return len(self._connections)
 
-    def tick(self) -> None:
-        """Check all connections for timeouts and update the Date header."""
+    def tick(self, stalled_s: float = 0.0) -> None:
+        """Check all connections for timeouts and update the Date header.
+
+        For `stalled_s` since the last tick the router could not read, so that time counts against no sender.
+        """
         now = self.clock.boottime()
-        self.now = int(now)
-        self.intake.tick(now)
+        self._stalled_s += stalled_s
+        self.now = int(now - self._stalled_s)
+        self.intake.tick(now, has_stalled=stalled_s > 0)
         self.replies.tick(now)
         date = formatdate(self.clock.wall(), usegmt=True).encode()
         self.preamble = b"server: Trizone\r\ndate: " + date + b"\r\n"
@@ -123,8 +130,10 @@ class HttpServer:
             self._gone.set()
 
     def _arm(self) -> None:
-        self._timer = asyncio.get_running_loop().call_later(TICK, self._ring)
+        loop = asyncio.get_running_loop()
+        self._timer = loop.call_later(TICK, self._ring, loop.time() + TICK)
 
-    def _ring(self) -> None:
-        self.tick()
+    def _ring(self, due: float) -> None:
+        late_s = asyncio.get_running_loop().time() - due
+        self.tick(late_s if late_s >= STALL_SECONDS else 0.0)
         self._arm()

@@ -82,6 +82,16 @@ def test_the_wait_does_not_count_as_the_clients_slowness():
     assert (client.transport.reading, client.transport.closed) == (True, False)
 
 
+def test_a_stall_of_the_router_neither_admits_more_bodies_nor_drops_their_senders():
+    client = Client(bodies_max=8 * MIB, request_seconds=5)
+    sockets = [connect(client, LARGE[:FIRST])[1] for _ in range(2)]
+    client.clock.now += 11
+    client.server.tick(stalled_s=10)
+    assert [(each.reading, each.closed) for each in sockets] == [(True, False), (False, False)]
+    client.pass_time(5)
+    assert (sockets[0].aborted, sockets[1].reading) == (True, True)
+
+
 def test_past_the_bound_a_body_is_refused_at_once():
     client = Client(bodies_max=MIB)
     sockets = [connect(client, LARGE[:FIRST])[1] for _ in range(100)]
