@@ -148,8 +148,14 @@ function awaitPendingWork(context, end) {
     whenIdle = end;
     return [beforeTimeout(explainWait)];
   }
-  whenIdle = () => releaseKept() || end();
-  return [beforeTimeout(() => (keepAll(), holdKept(), explainWait(), end())), setInterval(releaseKept, RELEASE_EVERY_MS).unref()];
+  // The interval may find a connection busy between the moment at which the loop is idle and `whenIdle`.
+  let isBusyAgain = false;
+  const release = () => (isBusyAgain = releaseKept() || isBusyAgain);
+  whenIdle = () => {
+    if (!release()) end();
+    isBusyAgain = false;
+  };
+  return [beforeTimeout(() => (keepAll(), holdKept(), explainWait(), end())), setInterval(release, RELEASE_EVERY_MS).unref()];
 }
 
 // The first answer counts, whether it comes from the promise, the callback or the context.

@@ -85,6 +85,8 @@ async def test_what_was_open_before_a_call_holds_it_up_only_for_a_reply(tmp_path
         assert await run.result(WORK + LATE) == [1]
         ask = "kept.once('data', () => done.push(2)).write('x')"
         assert await run.result(f"{WORK} setTimeout(() => {ask}, 60)") == [1, 2]
+        stall = "process.once('beforeExit', () => { for (const end = Date.now() + 20; Date.now() < end; ); })"
+        assert await run.result(f"{WORK} setTimeout(() => setImmediate(() => ({ask}, {stall})), 60)") == [1, 2]
         assert await run.result("new Promise((resolve) => kept.once('data', () => resolve(3)).write('x'))") == 3
         assert (await run.call(WORK + "setTimeout(() => { throw new Error('lost') }, 50)")).error == "Error: lost"
     assert ["counts as a success" in line for line in run.lines] == [True]
