@@ -183,6 +183,7 @@ class Checkpoints:
     def close(self) -> None:
         """End the pins. The record stays valid, since nothing is written any more."""
         with self._lock:
+            self._begin_pin = _refuse_pin  # or it and the environment would keep each other in memory
             self._cancel_next()
             self._release()
 
@@ -224,3 +225,7 @@ def _errors() -> Iterator[None]:
     except OSError as error:
         may_pass = is_out_of_space(error) or error.errno in (errno.EMFILE, errno.ENFILE)
         raise (StoreFull if may_pass else StoreBroken)(str(error)) from error
+
+
+def _refuse_pin() -> PinnedState:
+    raise StoreBroken("the store was closed")

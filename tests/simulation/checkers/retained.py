@@ -12,9 +12,10 @@ from logging import Logger
 from types import CodeType, FunctionType, ModuleType
 
 from tests.support.garbage import is_product
+from tests.support.power_cuts import PowerCutDisk
 from trizone.cluster.catalog.record_map import RecordMap
 
-_SHARED = (type, ModuleType, CodeType, Logger, Context, asyncio.AbstractEventLoop)
+_SHARED = (type, ModuleType, CodeType, Logger, Context, asyncio.AbstractEventLoop, PowerCutDisk)
 _CONTAINERS = (dict, list, set, frozenset, tuple, deque, array)
 
 
