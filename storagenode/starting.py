@@ -122,7 +122,7 @@ async def when_there_is_room(
     waited = False
     while True:
         try:
-            await executor.run(partial(space.write_metadata, attempt))
+            await executor.run(partial(space.write_metadata, attempt, pieces=1))  # an attempt may open every store
             return
         except StoreFull as error:
             if not waited:

@@ -6,7 +6,6 @@ import errno
 import fcntl
 import os
 from collections.abc import Callable
-from contextlib import nullcontext
 from functools import partial
 from typing import Protocol
 
@@ -100,17 +99,17 @@ class LmdbState:
         return self._environment
 
     def _with_ballast(self, work: Callable[[], object]) -> None:
-        """Do `work`. On a full disk, free the ballast piece by piece: another program may take what is freed."""
-        for keep in range(ADMIN_BALLAST_BYTES, -1, -ADMIN_BALLAST_BYTES // 8):
+        """Do `work`, with the ballast if the disk is full."""
+
+        def attempt() -> None:
             try:
-                with self._ballast.borrow(keep) if keep < ADMIN_BALLAST_BYTES else nullcontext():
-                    work()
-                break
+                work()
             except (OSError, lmdb.Error) as error:
-                code = error.errno if isinstance(error, OSError) else getattr(error, "code", 0)
-                if not keep or (code not in FULL_ERRORS and "SHORT_WRITE" not in str(error)):
-                    raise
-                self._close_environment()
+                if _lacks_space(error):
+                    self._close_environment()
+                raise
+
+        self._ballast.run(attempt, _lacks_space)
         if self._ballast.held < ADMIN_BALLAST_BYTES and self._disk.free(self._directory) > 4 * ADMIN_BALLAST_BYTES:
             self._ballast.fill()
 
@@ -220,3 +219,8 @@ class MemoryState:
 
     def close(self) -> None:
         """There is nothing to close."""
+
+
+def _lacks_space(error: Exception) -> bool:
+    code = error.errno if isinstance(error, OSError) else getattr(error, "code", 0)
+    return code in FULL_ERRORS or "SHORT_WRITE" in str(error)

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from trizone.cluster.runtime.ballast import NODE_BALLAST_BYTES_MAX, Ballast, node_ballast_bytes
+from trizone.cluster.runtime.ballast import NODE_BALLAST_BYTES_MAX, PIECES, Ballast, node_ballast_bytes
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.disk import Disk, Volume
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -99,15 +99,9 @@ class DiskSpace:
             self._requested = max(self._requested, size)
         return fits
 
-    def write_metadata(self, write: Callable[[], None]) -> None:
-        """Run `write`; on a full disk run it again with the whole ballast. Blocks."""
-        try:
-            write()
-        except Exception as error:
-            if not is_out_of_space(error):
-                raise
-            with self.ballast.borrow():
-                write()
+    def write_metadata(self, write: Callable[[], None], pieces: int = PIECES) -> None:
+        """Run `write`; on a full disk run it again with as many pieces of the ballast as it needs. Blocks."""
+        self.ballast.run(write, is_out_of_space, pieces)
 
     async def run(self, executor: BlockingExecutor) -> None:
         """Empty the trash and refill the ballast until cancelled."""

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, nullcontext, suppress
 from typing import Final
 
 from trizone.cluster.runtime.disk import Disk
 
 FILE_NAME: Final = "ballast"
 _BLOCK: Final = 4096
+PIECES: Final = 8
 ADMIN_BALLAST_BYTES = 8 << 20
 """Lets a member start, and record DeleteTable, on a full disk."""
 NODE_BALLAST_BYTES_MAX: Final = 16 << 20
@@ -22,7 +23,7 @@ def node_ballast_bytes(log_segment_bytes: int) -> int:
 
 
 class Ballast:
-    """Calls block and may come from any thread. They never raise OSError: the borrower's own write reports a fault."""
+    """Calls block and may come from any thread. They raise no OSError but that of the borrower's own write."""
 
     def __init__(self, disk: Disk, folder: str, size: int) -> None:
         self.size = size
@@ -41,6 +42,20 @@ class Ballast:
         """Create the file, or grow it towards its full size."""
         with self._lock:
             self._grow(self.size)
+
+    def run(self, write: Callable[[], object], lacks_space: Callable[[Exception], bool], pieces: int = PIECES) -> None:
+        """Run `write`, and again with one more piece while it lacks space. Another program may take what is freed."""
+        for kept in range(pieces, -1, -1):
+            keep = self.size * kept // pieces
+            if kept < pieces and 0 < self.held <= keep:
+                continue  # this piece is used up
+            try:
+                with self.borrow(keep) if kept < pieces else nullcontext():
+                    write()
+                return
+            except Exception as error:
+                if not kept or not lacks_space(error):
+                    raise
 
     @contextmanager
     def borrow(self, keep: int = 0) -> Iterator[None]:

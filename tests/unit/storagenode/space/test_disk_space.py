@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-from operator import call
 from random import Random
 from unittest.mock import Mock
 
@@ -34,6 +33,37 @@ def test_the_ballast_takes_back_what_its_borrower_left():
         assert disk.free(".") == 48 * BLOCK
         disk.open("other", create=True).allocate(3 * BLOCK)
     assert (ballast.held, disk.free(".")) == (61 * BLOCK, 0)
+
+
+def full_disk():
+    """A disk that holds nothing but a ballast of 64 blocks."""
+    disk = SimulatedDisk(capacity=64 * BLOCK)
+    settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data=".", log_segment_bytes=256 * BLOCK)
+    space = DiskSpace(settings, disk, MemoryStores(), SimulatedClock())
+    space.ballast.fill()
+    return disk, space
+
+
+def test_metadata_is_written_although_another_program_takes_the_space_that_is_freed_first():
+    disk, space = full_disk()
+    other, catalog = (disk.open(name, create=True) for name in ("other", "catalog"))
+
+    def write():
+        if not other.size():
+            other.allocate(disk.free("."))
+        catalog.allocate(BLOCK)
+
+    space.write_metadata(write)
+    assert (other.size(), catalog.size(), space.ballast.held) == (8 * BLOCK, BLOCK, 55 * BLOCK)
+
+
+def test_metadata_can_use_the_whole_ballast_and_fails_beyond_it():
+    disk, space = full_disk()
+    catalog = disk.open("catalog", create=True)
+    space.write_metadata(lambda: catalog.allocate(64 * BLOCK))
+    with pytest.raises(OSError, match=rf"Errno {errno.ENOSPC}"):
+        space.write_metadata(lambda: catalog.allocate(65 * BLOCK))
+    assert (catalog.size(), space.ballast.held) == (64 * BLOCK, 0)
 
 
 def test_the_trash_deletes_the_oldest_stores_and_nothing_foreign(tmp_path):
@@ -97,11 +127,10 @@ def test_a_failed_start_blames_the_disk_only_for_its_own_errors(number, advice):
     def start():
         raise OSError(number, "failed")
 
+    space = Mock(write_metadata=lambda write, **_: write())
     with pytest.raises(LogBroken, match=advice):
         run_virtual(
-            when_there_is_room(
-                start, lambda: None, SimulatedExecutor(Random(1)), Mock(write_metadata=call), SimulatedDisk(), "data"
-            )
+            when_there_is_room(start, lambda: None, SimulatedExecutor(Random(1)), space, SimulatedDisk(), "data")
         )
 
 
