@@ -6,19 +6,20 @@ import asyncio
 import logging
 import os
 import sys
+import threading
 from collections.abc import Coroutine
 from contextlib import suppress
 from typing import Any
 
 import msgspec
 
-from trizone.cluster.clients.roll_call import report_failure
+from trizone.cluster.clients.roll_call import CALL_TIMEOUT_S, report_failure
 from trizone.cluster.encryption.key_ring import key_ring_of
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
 from trizone.cluster.net.advertise import advertised, beside
-from trizone.cluster.net.grpc_security import security_of
+from trizone.cluster.net.grpc_security import Security, security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import EXIT_CANNOT_START, StartError, run_service, settle_garbage
 from trizone.cluster.runtime.clock import SystemClock
@@ -62,7 +63,8 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     record_crashes(settings.data)
     clock, disk = SystemClock(), UnsyncedDisk() if settings.ephemeral else LocalDisk()
     ring = key_ring_of(settings, clock, SystemRandom())
-    transport = GrpcTransport(security_of(settings, STORAGE_NODE, clock.wall))
+    security = security_of(settings, STORAGE_NODE, clock.wall)
+    transport = GrpcTransport(security)
     settings = msgspec.structs.replace(settings, advertise=advertised(settings.listen, settings.advertise))
     log_executor = InlineExecutor() if settings.ephemeral else ThreadExecutor("log")
     counts_executor = log_executor if settings.ephemeral else ThreadExecutor("counts")
@@ -100,7 +102,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         settle_garbage()
         if not settings.ephemeral:
             node.tasks.essential(identity.watch_identity(disk, data))
-            disk.before_creating = lambda: _exit_if_emptied(disk, data)
+            disk.before_creating = lambda: _exit_if_emptied(disk, settings, security)
         running = asyncio.ensure_future(node.run())
         await faults.start(NodeFaults(node).apply)
         stopper = asyncio.ensure_future(stop.wait())
@@ -110,8 +112,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         await running
     except* (IdentityError, LogError, StoreError) as failures:
         broken.append(failures)
-        report = node_pb2.RollCall(cluster_id=settings.cluster_id, name=settings.name, failure=_sentence(failures))
-        await report_failure(transport, settings.auto_admins, report)
+        await _report(transport, settings, failures)
     finally:
         await faults.stop()
         await status.stop()
@@ -124,14 +125,27 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         raise StartError(_sentence(broken[0])) from broken[0]
 
 
-def _exit_if_emptied(disk: LocalDisk, directory: str) -> None:
+async def _report(transport: GrpcTransport, settings: StorageNodeSettings, failure: BaseException) -> None:
+    """Tell auto-admin why the node stops."""
+    report = node_pb2.RollCall(cluster_id=settings.cluster_id, name=settings.name, failure=_sentence(failure))
+    await report_failure(transport, settings.auto_admins, report)
+
+
+def _exit_if_emptied(disk: LocalDisk, settings: StorageNodeSettings, security: Security) -> None:
     """End as a killed process does. A new file in the emptied directory would keep the next process from starting."""
     try:
-        identity.check_identity(disk, directory)
+        identity.check_identity(disk, settings.data)
     except IdentityError as error:
         with suppress(OSError):
             print(_sentence(error), file=sys.stderr, flush=True)
-        os._exit(EXIT_CANNOT_START)
+        try:
+            logging.disable()  # gRPC logs harmless errors while two event loops run
+            report = _report(GrpcTransport(security), settings, error)
+            reporting = threading.Thread(target=asyncio.run, args=[report])  # the caller may block the node's own loop
+            reporting.start()
+            reporting.join(2 * CALL_TIMEOUT_S)
+        finally:
+            os._exit(EXIT_CANNOT_START)
 
 
 def _is_ready(node: StorageNode) -> bool:

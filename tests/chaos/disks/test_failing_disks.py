@@ -17,6 +17,8 @@ from tests.chaos.harness.http_client import HttpClient
 from tests.chaos.harness.keys import key_in
 from tests.chaos.harness.load import create_table
 from tests.chaos.harness.real_cluster import PartitionView, RealCluster, running_cluster, until
+from tests.support.launching import status_of
+from trizone.local.data_directory import DataDirectory
 
 HANDED_OVER_S = 8.0
 """A stall lasts longer than this: whoever answers before it is over is not the one that stalls."""
@@ -130,13 +132,20 @@ async def test_a_node_whose_directory_is_emptied_stops_and_is_rebuilt(tmp_path, 
         await client.close()
         name = (await cluster.whole())[0].followers[0]
         folder, pid = cluster.data / "nodes" / name, cluster.pids()[name]
-        cluster.freeze([pid])
+        launcher = DataDirectory(cluster.data).run_file().launcher  # would replace the node before its reason is seen
+        cluster.freeze([pid, launcher])
         (moved := tmp_path / "moved").mkdir()
         for each in list(folder.iterdir()):
             each.rename(moved / each.name)
         if creates_files:
             os.kill(pid, signal.SIGTERM)  # a clean stop moves the small stores to the disk
         cluster.wake([pid])
+
+        async def shows_reason():
+            return "was removed while the node ran" in str(await asyncio.to_thread(status_of, cluster.data))
+
+        await until(shows_reason, "the status says why the node has stopped")
+        cluster.wake([launcher])
         await cluster.replaced(name, pid)
 
         async def has_stores():
