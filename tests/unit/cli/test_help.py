@@ -101,6 +101,7 @@ def test_help_for_an_unknown_command_is_an_error(words, said, capsys):
     ("line", "offered"),
     [
         ("table de", "delete describe"),
+        ("help stat", "status"),
         ("up --eph", "--ephemeral"),
         ("up --auth e", "enforce"),
         ("up --stack s", "script"),

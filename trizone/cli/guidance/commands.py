@@ -44,4 +44,6 @@ def _completion(build: ParserFactory, arguments: argparse.Namespace) -> None:
     for action in (action for command in top.walk() for action in command._actions):
         if action.metavar in paths:
             vars(action)["complete"] = paths[action.metavar]
+    for action in top.command("help")._get_positional_actions():
+        action.choices, action.nargs, action.help = list(top.commands), None, "command"
     print(shtab.complete(top, arguments.shell))
