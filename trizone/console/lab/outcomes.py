@@ -55,7 +55,7 @@ def load_view(load: PartitionLoad) -> LoadView:
     return LoadView(load, "good", "fine", text)
 
 
-def key_label(key: str) -> str:
+def key_value_label(key: str) -> str:
     """Return the value of a key such as `storeId = "S01"`, with its quotes only if they are needed to read it."""
     value = escape_invisible(key.partition(" = ")[2])
     bare = value.removeprefix('"').removesuffix('"')

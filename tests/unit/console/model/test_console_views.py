@@ -6,7 +6,7 @@ import pytest
 
 from trizone.cluster.monitoring.request_feed import FeedPage, RequestPart, RequestRecord
 from trizone.cluster.monitoring.traffic import TrafficPage
-from trizone.console.lab.outcomes import key_label
+from trizone.console.lab.outcomes import key_value_label
 from trizone.console.lab.own_table import KeyChoice, TableSample
 from trizone.console.model import forms
 from trizone.console.model.actions import ApiAction
@@ -117,7 +117,7 @@ def test_outer_spaces_and_invisible_characters_can_be_seen(string, shown):
 def test_keys_in_requests_and_in_the_lab_hide_no_character():
     record = RequestRecord(0, "GetItem", "t", 200, "", "", 1.0, "", parts=(RequestPart("t", keys=('k = "\u202e"',)),))
     assert request_row(record)[2].parts[0].text == r'k = "\u202e"'
-    assert [key_label(f'k = "{each}"') for each in ("a", " ", "\u202e")] == ["a", '" "', r"\u202e"]
+    assert [key_value_label(f'k = "{each}"') for each in ("a", " ", "\u202e")] == ["a", '" "', r"\u202e"]
 
 
 def indexed_model(items, index):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from trizone.console.lab.inputs import dollars
-from trizone.console.lab.outcomes import LoadView, key_label
+from trizone.console.lab.outcomes import LoadView, key_value_label
 from trizone.console.pages.widgets import box, text
 from trizone.design.costs import Bill
 from trizone.design.findings import subject_of
@@ -37,7 +37,7 @@ def draw_load(view: LoadView) -> None:
                 text("Busiest keys", "muted small")
                 for key in load.keys:
                     with box("lab-pair"):
-                        text(key_label(key.key), tag="code")
+                        text(key_value_label(key.key), tag="code")
                         text(figure(key.units), "bad" if key.units > load.limit else "")
                 if not load.keys and any(load.partitions):
                     text("None: each write has a key of its own.", "small")
