@@ -183,3 +183,21 @@ def test_only_the_unanswered_requests_of_a_client_that_has_gone_are_abandoned(en
 )
 def test_an_sdks_later_attempts_are_recognised(headers, expected):
     assert may_be_retry(headers) is expected
+
+
+@pytest.mark.parametrize(("is_router_stalled", "is_dropped"), [(True, False), (False, True)])
+def test_a_router_notices_its_own_stall(is_router_stalled, is_dropped):
+    async def run():
+        loop, client = asyncio.get_running_loop(), Client(request_seconds=5)
+        client.clock.boottime = loop.time
+        client.server.tick()
+        client.server()  # starts the timer
+        _, socket = connect(client, LARGE[:FIRST])
+        if is_router_stalled:
+            loop._now += 10
+        else:
+            await asyncio.sleep(10)
+        await asyncio.sleep(2)
+        return socket.aborted
+
+    assert run_virtual(run()) == is_dropped
