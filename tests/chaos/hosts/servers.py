@@ -52,8 +52,9 @@ def require_servers() -> None:
     overlay = ["unshare", "--mount", "mount", "-n", "-t", "overlay", "overlay", "-o", "lowerdir=/opt:/etc", "/etc"]
     if subprocess.run(overlay, capture_output=True).returncode:
         pytest.skip("overlay file systems cannot be mounted here")
-    if subprocess.run(["env", *AS_USER, sys.executable, "-c", "import lmdb"], capture_output=True).returncode:
-        pytest.skip(f"setpriv cannot run {sys.executable} as another user")
+    as_user = ["env", *AS_USER, "env"]  # setpriv still opens its own command with root's rights
+    if subprocess.run([*as_user, sys.executable, "-c", "import lmdb"], capture_output=True).returncode:
+        pytest.skip(f"another user cannot run {sys.executable}: create .venv with a Python that everyone may read")
 
 
 def block(text: str, language: str, containing: str) -> str:
