@@ -69,7 +69,7 @@ async def trial(cluster, damage, role, third_lags):
     await cluster.new_table()
     for text in "ab":  # fills more than a segment
         await cluster.put(range(240), text)
-    partition, random = await cluster.in_step(), Random(f"{damage} {role}")
+    partition, random = await cluster.on_disk(), Random(f"{damage} {role}")
     follower, third = (name for name in NODES if name != partition.leader)
     victim, holder = (partition.leader, follower) if role == "leader" else (follower, partition.leader)
     await change_catalog(cluster, 30 * (role == ADMIN))  # its store needs several pages
@@ -143,6 +143,7 @@ async def test_an_operator_can_start_a_node_whose_log_is_older_than_its_store(is
     async with damaged_cluster(tmp_path) as cluster:
         await cluster.new_table()
         await cluster.put(range(100), "a")
+        await cluster.on_disk()
         older, folder = cluster.copy_of("a"), cluster.data / "a"
         await cluster.put(range(100, 110), "b")
         await cluster.in_step()

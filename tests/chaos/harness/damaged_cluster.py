@@ -61,6 +61,16 @@ class DamagedCluster(Deployment):
 
         return await until(partition, "the replicas are in step")
 
+    async def on_disk(self):
+        """As `in_step`, once the table's stores, which begin in memory, have their files."""
+        pattern = f"partitions/{(await self.in_step()).partition:016x}-*/data.mdb"
+
+        async def have_files():
+            return all(any((self.data / name).glob(pattern)) for name in NODES)
+
+        await until(have_files, "the stores are on the disk")
+        return await self.in_step()
+
     async def new_table(self):
         if self.table:
             await self.http.call("DeleteTable", {"TableName": self.table})
