@@ -14,6 +14,7 @@ import pytest
 from tests.simulation.harness.replicas import MANY, follower, installed, leader, replica
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
 from tests.support.tiers import tiered
+from trizone.cluster.runtime.ballast import PIECES
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.storagenode.replicas.health import Damage
@@ -301,7 +302,15 @@ async def damage_a_follower(made: SnapshotCluster, fault=Damage.STORE) -> str:
 
 
 @pytest.mark.parametrize("cause", [restart_without_state, damage_a_follower])
-@pytest.mark.parametrize(("codes", "stops"), [([errno.ENOSPC], False), ([errno.ENOSPC] * 2, True), ([errno.EIO], True)])
+@pytest.mark.parametrize(
+    ("codes", "stops"),
+    [
+        ([errno.ENOSPC], False),
+        ([errno.ENOSPC] * PIECES, False),
+        ([errno.ENOSPC] * (PIECES + 1), True),
+        ([errno.EIO], True),
+    ],
+)
 def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypatch, cause, codes, stops):
     real, left = LmdbRestoration.swap, list(codes)
 

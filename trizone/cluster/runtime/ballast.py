@@ -12,6 +12,7 @@ from trizone.cluster.runtime.disk import Disk
 FILE_NAME: Final = "ballast"
 _BLOCK: Final = 4096
 PIECES: Final = 8
+"""The number of steps in which `Ballast.run` frees the file."""
 ADMIN_BALLAST_BYTES = 8 << 20
 """Lets a member start, and record DeleteTable, on a full disk."""
 NODE_BALLAST_BYTES_MAX: Final = 16 << 20
