@@ -254,9 +254,15 @@ class Installer:
         return empty_calls > EMPTY_CALLS_MAX
 
     def _source_of(self, hosted: HostedReplica) -> tuple[int, str] | None:
-        """Return the node and address of the leader or the repair source, if a snapshot from it is still wanted."""
-        replica = hosted.replica
-        node = hosted.nodes.get(self._mend_sources.get(hosted.partition_id, replica.leader), 0)
+        """Return the node and address of the replica to fetch from, if a snapshot is still wanted.
+
+        Without a leader, that is a candidate which this replica's log keeps from winning. Any replica's snapshot is
+        safe to install, since it holds only committed entries.
+        """
+        replica, source = hosted.replica, hosted.replica.leader
+        if hosted.blocked_candidate and replica.lacks_state and not replica.hears_leader(self._clock.boottime()):
+            source = hosted.blocked_candidate
+        node = hosted.nodes.get(self._mend_sources.get(hosted.partition_id, source), 0)
         address = self._peers.address_of(node)
         if hosted.dropped or replica.wanted_snapshot is None or address is None:
             return None
@@ -396,6 +402,7 @@ class Installer:
             self._copier.place(hosted, restoration)
             hosted.state_replaced()
             hosted.perform(hosted.replica.snapshots.installed())
+            hosted.blocked_candidate = 0
             self.installed += 1
             await self._executor.run(partial(self._folder.remove_older, snapshot))
         _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, snapshot.position)
