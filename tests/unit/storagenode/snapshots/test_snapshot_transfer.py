@@ -59,6 +59,7 @@ class FakeHosted:
     partition_id: int = PARTITION
     dropped: bool = False
     fetching: bool = False
+    blocked_candidate: int = 0
     serving: bool = False
     health: ReplicaHealth = WHOLE
     partition: Any = field(default_factory=lambda: Mock(applied=Mock(position=0)))
