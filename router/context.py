@@ -8,7 +8,7 @@ from uuid import UUID
 
 import msgspec
 
-from trizone.cluster.archive.keys import Unlock, without_keys
+from trizone.cluster.archive.keys import Unlock
 from trizone.cluster.objects.storage import ObjectStorage
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
@@ -52,15 +52,15 @@ class RequestContext(msgspec.Struct, kw_only=True):
     account_id: str = DEFAULT_ACCOUNT_ID
     """The account in every ARN: a cluster has one."""
     host: str = ""
-    settings: RouterSettings | None = None
+    settings: RouterSettings
     strict_rules: frozenset[StrictRule] = frozenset()
     """The rules that the setting `strict` has turned on."""
-    storage: ObjectStorage | None = None
-    unlock: Unlock = without_keys
+    storage: ObjectStorage
+    unlock: Unlock
     check_in_replica: Callable[[str, dict[str, Any], Principal | None, Table | None], None] = _without_gateway
     caller: Principal | None = None
     invoke: Callable[[str, dict[str, Any], Principal | None, str, bool], Awaitable[bytes]] = _without_gateway
-    background: Tasks | None = None
+    background: Tasks
     fixed_id: str = ""
     """The TableId or mapping UUID that the request creates or concerns. A table with another one counts as missing."""
     is_rollback: bool = False

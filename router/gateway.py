@@ -111,14 +111,13 @@ class Gateway:
         )
         self._amend_plain = amend_plain or (lambda _, answer: answer)
         # What the landing page and the health check say about the cluster.
-        self._about = (settings.console_url, settings.cluster_id, settings.strict) if settings else ("", "", False)
-        self.slow_threshold_s = settings.slow_request_seconds if settings else 1.0
+        self._about = (settings.console_url, settings.cluster_id, settings.strict)
+        self.slow_threshold_s = settings.slow_request_seconds
         self.slow_log = SlowLog(_log)
-        self._timeout_s = min(settings.retry_seconds, REQUEST_TIMEOUT_MAX_S) if settings else REQUEST_TIMEOUT_MAX_S
+        self._timeout_s = min(settings.retry_seconds, REQUEST_TIMEOUT_MAX_S)
         self._id_prefix = _base32(context.random.bytes(16)).ljust(REQUEST_ID_LENGTH - len(str(FIRST_NUMBER)), "0")
         # The feeds of recent requests and of their usage. They are filled only while somebody polls them (`watched`).
-        captures_values = bool(settings and settings.capture_values)
-        self.feed = request_feed.RequestFeed(self._id_prefix, self.clock, captures_values=captures_values)
+        self.feed = request_feed.RequestFeed(self._id_prefix, self.clock, captures_values=settings.capture_values)
         self.usage = usage_feed.UsageFeed(self._id_prefix, self.clock)
         self._unsupported = UnsupportedOperations()
         self._numbers = count(FIRST_NUMBER)  # of request ids

@@ -35,7 +35,7 @@ async def _key_uses(use: AccessRequest, context: RequestContext) -> list[AccessR
 async def _key_arn(use: AccessRequest, context: RequestContext) -> str:
     """Ask the key service for the key's ARN. A key that it refuses keeps its name. Raises ApiError."""
     try:
-        if context.settings is None or not (service := key_service_of(context.settings, context.clock, context.random)):
+        if not (service := key_service_of(context.settings, context.clock, context.random)):
             return use.resource
         with closing(service):
             arn = await service.describe("" if use.resource == aws_managed_key(use.resource) else use.resource)

@@ -166,7 +166,7 @@ def with_policy(table: Table, body: dict[str, Any], policy: str, context: Reques
 
 def check_enforceable(policy: str, stored: str, context: RequestContext) -> None:
     """Under `auth = enforce`, refuse a Deny that cannot be evaluated and that the `stored` policy lacks."""
-    if context.settings is not None and context.settings.auth == "enforce":
+    if context.settings.auth == "enforce":
         check_new_denies(policy, stored, of_resource=True)
 
 

@@ -75,7 +75,6 @@ async def answer_cache(target: bytes, body: bytes, context: RequestContext, guar
         await _store_list(rows, request)
         return b"null"
     # DescribeAuth and Authorize both get the auth mode. A refused client is part of the answer, not an error.
-    assert context.settings is not None
     decision = AccessDecision(context.settings.auth)
     if guard is not None and isinstance(request, Authorize):
         try:

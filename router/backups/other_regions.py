@@ -95,9 +95,10 @@ class OtherRegion:
 
     async def _histories(self) -> list[_History]:
         """Those of the region in both archives, newest first."""
-        storage, found, self._unreadable = self._context.storage, list[_History](), set()
+        found: list[_History] = []
+        self._unreadable = set()
         for location in ("", self._region):
-            if storage is not None and (store := storage.archive_of(location)) is not None:
+            if (store := self._context.storage.archive_of(location)) is not None:
                 found += [_History(store, location, copy) for copy in await self._copies_in(store)]
         if found and not self._context.catalog.topology.enabled(Feature.ARCHIVE_HISTORIES):
             raise unavailable("Restores from another region need the new version on every process")

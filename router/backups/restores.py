@@ -42,7 +42,7 @@ async def start_restore(
 
     `region` is that of `table`, if it is another one. Raises ApiError.
     """
-    if context.storage is None or (store := context.storage.archive_of(source.region)) is None:
+    if (store := context.storage.archive_of(source.region)) is None:
         raise validation("This router has no archive: give it the setting archive")
     if region:
         check_encryption(body)

@@ -50,7 +50,7 @@ async def export_source(body: dict[str, Any], table: Table, context: RequestCont
         _check_period(wanted["ExportFromTime"], wanted.get("ExportToTime", now), table, context)
         time = wanted.get("ExportToTime")
     of_the_past = wanted is not None or time is not None
-    needs_recovery = context.settings and context.settings.export_needs_recovery
+    needs_recovery = context.settings.export_needs_recovery
     if of_the_past or needs_recovery or StrictRule.EXPORT_WITHOUT_RECOVERY in context.strict_rules:
         _check_enabled(table)
     source, window = None, await recovery_window(table, context)
@@ -63,7 +63,8 @@ async def export_source(body: dict[str, Any], table: Table, context: RequestCont
 
 
 def _check_period(first: float, last: float, table: Table, context: RequestContext) -> None:
-    now, shortest = context.clock.wall(), context.settings.incremental_export_seconds_min if context.settings else 0
+    now = context.clock.wall()
+    shortest = context.settings.incremental_export_seconds_min
     if first < int(table.created):
         raise _bad_export_time(
             "Incremental export period from time cannot be less than the table creation time : "

@@ -68,7 +68,7 @@ class StackCalls:
     def site(self, tags: Mapping[str, str] | None = None) -> Site:
         """The cluster as this router knows it now."""
         context = self.context
-        has_kinesis = bool(context.settings and context.settings.kinesis_endpoint)
+        has_kinesis = bool(context.settings.kinesis_endpoint)
         place = (context.region, context.account_id, context.catalog.regions)
         stack = (self._stack_name, tags or {}, self.adoption)
         return Site(context.catalog.topology, *place, has_kinesis, self._dry_run, *stack)

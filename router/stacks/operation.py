@@ -65,8 +65,8 @@ class StackOperation:
 
     async def begin(self, status: str, work: Callable[[], Awaitable[None]]) -> bool:
         """Take the stack, start the work, and wait briefly for its end. False if somebody else was first."""
-        stack, background = self.stack, self.calls.context.background
-        assert background is not None
+        stack = self.stack
+        background = self.calls.context.background
         stack.generation += 1
         stack.updated = self._clock.wall()
         self.report(status, "User Initiated")

@@ -111,7 +111,7 @@ def _founded(table: Table, body: Mapping[str, Any], context: RequestContext) -> 
             f"{MODE} STRONG needs the new version of Trizone on every process of every region: finish the upgrade, "
             "then try again."
         )
-    if context.settings is not None and not context.settings.replicators:
+    if not context.settings.replicators:
         raise validation(f"{MODE} STRONG needs the setting `replicators` in the routers of every region.")
     table = replicas.with_replica_updates(
         table,

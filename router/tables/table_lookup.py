@@ -59,7 +59,8 @@ async def find_unlocked_table(name: str, context: RequestContext) -> Table:
 
 def show_key_state(description: dict[str, Any], table: Table, context: RequestContext) -> None:
     """Amend the description of a table whose key has been refused for long enough. SSEDescription stays ENABLED."""
-    refusal, delay = context.catalog.key_refusal(table), context.settings and context.settings.inaccessible_status_delay
+    refusal = context.catalog.key_refusal(table)
+    delay = context.settings.inaccessible_status_delay
     if refusal is None or (delay and context.clock.wall() < refusal.since + delay):
         return
     if description["TableStatus"] == "ACTIVE":

@@ -46,7 +46,7 @@ async def start_job(
     archived: ArchivedPeriod | None = None,
 ) -> Job:
     """The new job, or that of a concurrent request with the same token. The job creates `table` if it has no id."""
-    if context.storage is None or not context.storage.has_buckets:
+    if not context.storage.has_buckets:
         raise validation("This cluster has no buckets: give its routers the setting archive or s3_endpoint")
     if not context.catalog.topology.enabled(Feature.TRANSFERS):
         raise unavailable("This operation needs the new version on every process: finish the upgrade, then try again")

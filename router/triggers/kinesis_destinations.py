@@ -160,7 +160,7 @@ async def _problems(stream: TableStream, context: RequestContext) -> str:
 
 async def blocking_reason(arn: str, context: RequestContext) -> str:
     """Return why the stream cannot be a destination, or "" if it can."""
-    if context.settings is None or not context.settings.kinesis_endpoint:
+    if not context.settings.kinesis_endpoint:
         return "Trizone has no Kinesis server to deliver to; name one in the setting kinesis_endpoint"
     if (parts := STREAM_ARN.fullmatch(arn)) is None:
         return "The StreamArn is not of the form arn:aws:kinesis:REGION:ACCOUNT:stream/NAME"

@@ -30,7 +30,7 @@ def has_live_owner(progress: MappingProgress, context: RequestContext) -> bool:
 
 def last_result(mapping: EventSourceMapping, progress: MappingProgress, context: RequestContext) -> str:
     """Lambda's LastProcessingResult."""
-    has_endpoint = context.settings is not None and context.settings.lambda_endpoint
+    has_endpoint = context.settings.lambda_endpoint
     if mapping.enabled and not (mapping.local or has_endpoint or has_live_owner(progress, context)):
         return NO_ENDPOINT
     return progress.result

@@ -73,7 +73,7 @@ class ClusterFunctions:
             raise ValueError("a function was added for this mapping before")
         context = self._router.context
         mapping = MAPPINGS.get(context.catalog.topology.records, uuid)
-        if mapping and not mapping.local and context.settings and context.settings.lambda_endpoint:
+        if mapping and not mapping.local and context.settings.lambda_endpoint:
             raise ValueError("the router sends this mapping's batches to lambda_endpoint")
         sink = self._sinks[uuid] = ThreadSink(function, timeout_s)
         consumer = StreamConsumer(self._router.host(uuid), sink, context.clock, new_owner, self._shared)

@@ -19,7 +19,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
         lambda table: with_recovery(table, body["PointInTimeRecoverySpecification"]),
         context,
     )
-    if changed.recovery_days and (context.storage is None or context.storage.archive is None):
+    if changed.recovery_days and context.storage.archive is None:
         _log.warning(
             "point-in-time recovery was enabled for table %s, but the cluster has no archive: "
             "it keeps no backups and cannot restore the table",

@@ -37,7 +37,7 @@ def _plan(handler: Handler, body: Body, context: RequestContext) -> Plan:
 
 def _is_under_policies(context: RequestContext) -> bool:
     account = context.caller.account if context.caller else None
-    return context.settings is not None and context.settings.auth == "enforce" and not (account and account.admin)
+    return context.settings.auth == "enforce" and not (account and account.admin)
 
 
 async def _create(body: Body, context: RequestContext) -> Body:

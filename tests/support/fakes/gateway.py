@@ -7,9 +7,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from tests.support.fakes.router import ManualClock
+from tests.support.builders.router import request_context
 from tests.support.fakes.router_plans import PlanCatalog
-from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.router.access.permissions import on_table
@@ -56,8 +55,7 @@ def with_plans(api, plans):
 
 
 def gateway_of(apis=APIS, *, observer=None, admin_routes=(), **context) -> Gateway:
-    parts = {"catalog": None, "executor": None, "clock": ManualClock(), "random": SeededRandom(1)}
-    return Gateway(apis, RequestContext(**parts | context), observer=observer, admin_routes=admin_routes)
+    return Gateway(apis, request_context(**context), observer=observer, admin_routes=admin_routes)
 
 
 class NoNodes:
@@ -106,8 +104,11 @@ class NoNodes:
 class Unchangeable(PlanCatalog):
     """A catalog whose auto-admin is away."""
 
+    def __init__(self) -> None:
+        super().__init__()
+        self.changes = self
+
     async def _away(self, *_: Any) -> Any:
         raise unavailable("no auto-admin")
 
     create_table = update_table = delete_table = _away
-    changes = property(lambda self: self)

@@ -9,14 +9,12 @@ from typing import Any
 import orjson
 import pytest
 
-from tests.support.fakes.router import ManualClock, partition, table, topology
-from tests.support.simulated.machine import SeededRandom
-from trizone.cluster.catalog.topology import Topology
+from tests.support.builders.router import OfflineCatalog, request_context
+from tests.support.fakes.router import partition, table, topology
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError, resource_not_found
+from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema, Table
-from trizone.router.catalog import RouterCatalog, table_name
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call, Plan, Single, carry_out
 
@@ -47,36 +45,19 @@ PARTITIONS = tuple(
     for each in TABLES
     for i, (low, high) in enumerate(zip(CUTS, ENDS, strict=True))
 )
+TOPOLOGY = topology({1: "n1:1", 2: "n2:1", 3: "n3:1"}, TABLES, PARTITIONS)
 
 Node = Callable[[Call], storage_pb2.Reply | ApiError]
 PlanOperation = Callable[[dict[str, Any], RequestContext], Plan]
 
 
-class PlanCatalog:
+class PlanCatalog(OfflineCatalog):
     """A catalog with the tables above; `later` ones turn up with a refresh."""
 
-    regions = ("us-east-1", "eu-west-1")
-    disabled_keys = RouterCatalog.disabled_keys
-    key_refusal, check_key = RouterCatalog.key_refusal, RouterCatalog.check_key
-
     def __init__(self, *later: Table) -> None:
-        self.topology: Topology = topology({1: "n1:1", 2: "n2:1", 3: "n3:1"}, TABLES, PARTITIONS)
-        self._later = later
-        self.refreshes = 0
-
-    def find(self, name: str) -> Table | None:
-        return self.topology.table_named(table_name(name))
-
-    def table(self, name: str) -> Table:
-        found = self.find(name)
-        if found is None:
-            raise resource_not_found()
-        return found
-
-    async def refresh(self) -> None:
-        self.refreshes += 1
-        await asyncio.sleep(0)
-        self.topology = topology({1: "n1:1"}, (*TABLES, *self._later), PARTITIONS, 2)
+        super().__init__(TOPOLOGY, regions=("us-east-1", "eu-west-1"))
+        if later:
+            self.after_refresh = topology({1: "n1:1"}, (*TABLES, *later), PARTITIONS, 2)
 
 
 class PlanExecutor:
@@ -84,7 +65,7 @@ class PlanExecutor:
 
     def __init__(self, node: Node) -> None:
         self.node = node
-        self.topology = PlanCatalog().topology
+        self.topology = TOPOLOGY
         self.calls: list[Call] = []
 
     async def call(self, call: Call) -> storage_pb2.Reply:
@@ -106,18 +87,8 @@ def no_node(_: Call) -> storage_pb2.Reply:
 
 def context(executor: PlanExecutor | None = None, catalog: PlanCatalog | None = None, **members: Any) -> RequestContext:
     """A request's context."""
-    settings: dict[str, Any] = {
-        "request_id": "R1",
-        "operation": "",
-        "account": "",
-        "invocation_id": "",
-        "body_crc": 0,
-        "catalog": catalog or PlanCatalog(),
-        "executor": executor or PlanExecutor(no_node),
-        "clock": ManualClock(),
-        "random": SeededRandom(1),
-    }
-    return RequestContext(**{**settings, **members})
+    members.setdefault("request_id", "R1")
+    return request_context(catalog=catalog or PlanCatalog(), executor=executor or PlanExecutor(no_node), **members)
 
 
 async def answer(plan: PlanOperation, body: dict[str, Any], node: Node, **members: Any) -> tuple[Any, list[Call]]:

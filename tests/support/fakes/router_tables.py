@@ -8,16 +8,16 @@ import msgspec
 import orjson
 import pytest
 
+from tests.support.builders.router import OfflineCatalog, request_context
 from tests.support.fakes.router import CLUSTER, MIDDLE, ONES, ZERO, ManualClock, partition, table
 from tests.support.operations import OPERATIONS
-from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Table, Throughput, decode_table
-from trizone.router.catalog import RouterCatalog, table_name
+from trizone.router.catalog import table_name
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call, carry_out
 
@@ -31,25 +31,23 @@ ALL = {"ProjectionType": "ALL"}
 COMPOSITE = {"AttributeDefinitions": [PK, SK], "KeySchema": [HASH, RANGE]}
 
 
-class Catalog:
+class Catalog(OfflineCatalog):
     """A catalog that does as auto-admin would. `later` tables turn up with a refresh; `conflicts` changes fail."""
 
     feature_level = SUPPORTED_LEVEL
-    regions: tuple[str, ...] = ("us-east-1", "eu-west-1", "sa-east-1")
-    disabled_keys = RouterCatalog.disabled_keys
-    key_refusal, check_key = RouterCatalog.key_refusal, RouterCatalog.check_key
 
     def __init__(self, *tables: Table, later: tuple[Table, ...] = (), conflicts: int = 0) -> None:
-        self.later, self.conflicts = later, conflicts
+        super().__init__(regions=("us-east-1", "eu-west-1", "sa-east-1"))
+        self.later = later
+        self.conflicts = conflicts
         self.changes = self
         self.version = 1
-        self.topology = Topology()
         self.submitted: list[tuple[int, int]] = []
-        self._take(tables)
+        self.set_tables(tables)
 
-    def _take(self, tables: tuple[Table, ...]) -> None:
+    def set_tables(self, tables: tuple[Table, ...]) -> None:
         self.version += 1
-        self.topology = Topology().with_update(
+        view = Topology().with_update(
             CatalogUpdate(
                 CLUSTER,
                 1,
@@ -64,13 +62,14 @@ class Catalog:
                 ),
             )
         )
+        self.show(view)
 
     @property
     def tables(self) -> tuple[Table, ...]:
         return tuple(record.table for record in self.topology.tables.values())
 
     async def refresh(self) -> None:
-        self._take((*self.tables, *self.later))
+        self.set_tables((*self.tables, *self.later))
         self.later = ()
 
     async def wait_for(self, *_: float) -> bool:
@@ -78,7 +77,7 @@ class Catalog:
 
     async def create_table(self, table: Table) -> Table:
         made = msgspec.structs.replace(table, id=90 + len(self.tables), status="ACTIVE")
-        self._take((*self.tables, made))
+        self.set_tables((*self.tables, made))
         return made
 
     async def update_table(self, name: str, definition: bytes, schema_version: int, table_version: int = 0) -> Table:
@@ -87,13 +86,13 @@ class Catalog:
             self.conflicts -= 1
             raise Conflict("")
         changed = decode_table(definition)
-        self._take((*(each for each in self.tables if each.name != name), changed))
+        self.set_tables((*(each for each in self.tables if each.name != name), changed))
         return changed
 
     async def delete_table(self, name: str, _table_version: int = 0) -> Table:
         gone = self.topology.table_named(name)
         assert gone is not None
-        self._take(tuple(each for each in self.tables if each is not gone))
+        self.set_tables(tuple(each for each in self.tables if each is not gone))
         return msgspec.structs.replace(gone, status="DELETING")
 
     def named(self, name: str) -> Table:
@@ -117,10 +116,9 @@ class Executor:
 
 def context(catalog: Catalog, executor: Executor | None = None) -> RequestContext:
     """A request's context."""
-    members: dict[str, Any] = dict.fromkeys(("request_id", "operation", "account", "invocation_id"), "")
-    members |= {"catalog": catalog, "executor": executor or Executor()}
-    members["executor"].topology = catalog.topology
-    return RequestContext(body_crc=0, clock=ManualClock(), random=SeededRandom(1), **members)
+    executor = executor or Executor()
+    executor.topology = catalog.topology
+    return request_context(catalog=catalog, executor=executor)
 
 
 async def ask(operation: str, body: dict[str, Any], catalog: Catalog, executor: Executor | None = None) -> Any:

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from tests.support.builders.router import request_context, router_settings
 from trizone.cache.control import dax_signature
 from trizone.cache.ports import Signature
 from trizone.cache.session import DaxSession
@@ -54,7 +55,7 @@ def guard_of(mode):
 
 
 async def refusal(signature, action="dax:GetItem", address="127.0.0.1", mode="enforce", guard=None, enclosing=""):
-    context = SimpleNamespace(region=REGION, account_id=ACCOUNT, settings=SimpleNamespace(auth=mode))
+    context = request_context(settings=router_settings(region=REGION, account_id=ACCOUNT, auth=mode))
     body = msgspec.json.encode(Authorize("trizone", action, address, False, *(signature or ()), enclosing=enclosing))
     answer = await answer_cache(f"{PATH}Authorize".encode(), body, context, guard or guard_of(mode))
     decision = msgspec.json.decode(answer, type=AccessDecision)

@@ -6,19 +6,18 @@ import asyncio
 import re
 import zlib
 from collections.abc import Callable
-from types import SimpleNamespace
 from typing import Any, cast
 
 import orjson
 import pytest
 from msgspec.structs import replace
 
+from tests.support.builders.router import request_context
 from tests.support.fakes.gateway import gateway_of, with_plans
 from tests.support.fakes.router import ManualClock, settle, table
 from tests.support.fakes.router_http import Client, HttpAnswer, post
 from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.requests.call import TableLockedError
-from trizone.cluster.requests.deadlines import ClientDeadlines
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, condition_failed, unavailable, validation
@@ -385,12 +384,8 @@ def operation_ids(**members: Any) -> list[int]:
         "account": "AKID",
         "invocation_id": "i-1",
         "body_crc": 7,
-        "catalog": None,
-        "executor": None,
-        "clock": ManualClock(),
-        "random": SeededRandom(1),
     }
-    context = RequestContext(**{**settings, **members})
+    context = request_context(**{**settings, **members})
     return [context.operation_id(), context.operation_id(1), context.operation_id()]
 
 
@@ -440,9 +435,8 @@ async def test_an_admin_request_whose_client_has_gone_leaves_nothing_behind() ->
     async def page(_request: HttpRequest) -> bytes:
         return b"{}"
 
-    clients = ClientDeadlines()
-    gateway = gateway_of(executor=SimpleNamespace(clients=clients), admin_routes=[AdminRoute("/trizone/page", page)])
+    gateway = gateway_of(admin_routes=[AdminRoute("/trizone/page", page)])
     request, answer = HttpRequest(b"GET", b"/trizone/page", {}, b""), asyncio.get_running_loop().create_future()
     gateway.handle(request, answer.set_result)
     gateway.abandon(request)
-    assert ((await answer).body, dict(clients)) == (b"{}", {})
+    assert ((await answer).body, dict(gateway.executor.clients)) == (b"{}", {})

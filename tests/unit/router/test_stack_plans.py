@@ -3,11 +3,11 @@
 import dataclasses
 import json
 from functools import partial
-from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
 
+from tests.support.builders.router import OfflineCatalog, request_context, router_settings
 from tests.support.fakes.router import ManualClock
 from tests.support.samples.stacks import (
     PROTECTED,
@@ -25,14 +25,12 @@ from tests.support.samples.stacks import (
     units,
     vectors,
 )
-from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.console.model.table_view import TableDetails, with_regions
 from trizone.console.model.templates import cloudformation
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.router.apis.cloudformation.dry_run import dry_run
-from trizone.router.context import RequestContext
 from trizone.router.stacks import planning
 from trizone.router.stacks.model import TABLE_TYPES, Stack, StackInput
 from trizone.router.stacks.provider import Site
@@ -42,8 +40,8 @@ from trizone.templates.stack import StackScope, StackTemplate, parse
 
 REGIONS = ("us-east-1", "eu-west-1", "eu-north-1")
 CLOCK = ManualClock()
-CATALOG = SimpleNamespace(regions=REGIONS, topology=Topology(feature_level=SUPPORTED_LEVEL))
-CONTEXT = RequestContext(catalog=CATALOG, executor=None, clock=CLOCK, random=SeededRandom(1))
+CATALOG = OfflineCatalog(Topology(feature_level=SUPPORTED_LEVEL), REGIONS)
+CONTEXT = request_context(catalog=CATALOG, clock=CLOCK, settings=router_settings(replicators=("replicator:1",)))
 SITE = Site(Topology(), REGIONS[0], CONTEXT.account_id, REGIONS, True, partial(dry_run, CONTEXT), "shop", {})
 IN_PLACE, REPLACED = "in place", "replaced"
 SORTED = {

@@ -1,9 +1,8 @@
 """Conditions on tags and on single attributes of partition keys."""
 
-from types import SimpleNamespace
-
 import pytest
 
+from tests.support.builders.router import OfflineCatalog, request_context
 from tests.support.fakes.router_tables import ARN, Catalog, ask, on_demand
 from tests.support.operations import OPERATIONS
 from tests.support.samples.access import HERE, ORDERS, account, allow, deny, may, policy, topology
@@ -66,26 +65,24 @@ def test_one_tagged_table_stops_a_batch():
 
 
 def test_no_decision_outlives_a_change_of_tags():
-    catalog = SimpleNamespace(topology=topology())
+    catalog = OfflineCatalog(topology())
     guard, caller = guarded(catalog, allow(), NOT_PROD)
     for _ in range(2):
         guard.authorize(caller, OPERATIONS["GetItem"], GET)
-    catalog.topology = topology(tags={"stage": "prod"})
+    catalog.show(topology(tags={"stage": "prod"}))
     with pytest.raises(ApiError, match="explicit deny"):
         guard.authorize(caller, OPERATIONS["GetItem"], GET)
 
 
 async def test_a_deletion_sees_the_tag_that_another_router_has_just_added():
-    async def refresh():
-        catalog.topology = topology(tags={"stage": "prod"})
-
-    catalog = SimpleNamespace(topology=topology(), refresh=refresh)
+    catalog = OfflineCatalog(topology())
+    catalog.after_refresh = topology(tags={"stage": "prod"})
     guard, caller = guarded(catalog, allow(), NOT_PROD)
     request = caller, OPERATIONS["DeleteTable"], {"TableName": "Orders"}
     with pytest.raises(authorization.UnknownTable):
         guard.authorize(*request)
     with pytest.raises(ApiError, match="explicit deny"):
-        await guard.authorize_with_reads(*request, SimpleNamespace(catalog=catalog, account_id="000000000000"))
+        await guard.authorize_with_reads(*request, request_context(catalog=catalog))
 
 
 @pytest.mark.parametrize(
@@ -94,24 +91,21 @@ async def test_a_deletion_sees_the_tag_that_another_router_has_just_added():
 )
 def test_policies_without_tags_need_neither_tags_nor_a_refresh(monkeypatch, operation, body):
     monkeypatch.delattr(authorization, "tag_context")
-    catalog = SimpleNamespace(topology=topology(tags={"stage": "prod"}))
+    catalog = OfflineCatalog(topology(tags={"stage": "prod"}))
     guard, caller = guarded(catalog, allow("*", IpAddress={"aws:SourceIp": "10.0.0.0/8"}))
     guard.authorize(caller, OPERATIONS[operation], body)
 
 
 async def authorize(mode, statements, operation, body):
     """Authorize as a request's handler does, and return the counts of refusals."""
-
-    async def refresh():
-        assert mode == "enforce"
-
-    catalog = SimpleNamespace(topology=topology(), refresh=refresh)
+    catalog = OfflineCatalog(topology())
     guard, caller = guarded(catalog, *statements, mode=mode)
     try:
         guard.authorize(caller, OPERATIONS[operation], body)
     except authorization.UnknownTable:
-        context = SimpleNamespace(catalog=catalog, account_id="000000000000")
+        context = request_context(catalog=catalog)
         await guard.authorize_with_reads(caller, OPERATIONS[operation], body, context)
+    assert mode == "enforce" or not catalog.refreshes
     return guard.refusals
 
 

@@ -56,7 +56,8 @@ def cut_into(ranges, first_id=0):
 
 async def run(name: str, body: dict[str, Any], executor: PlanExecutor, ranges=THREE) -> Any:
     catalog = PlanCatalog()
-    catalog.topology = executor.topology = cut_into(ranges)
+    executor.topology = cut_into(ranges)
+    catalog.show(executor.topology)
     OPERATIONS[name].shape.validate(body)
     return orjson.loads(await carry_out(OPERATIONS[name].spec.plan(body, context(executor, catalog)), executor))
 

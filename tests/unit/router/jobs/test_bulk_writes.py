@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
-
 import pytest
 from msgspec.structs import replace
 
-from tests.support.fakes.router_plans import INDEXED, PlanCatalog
-from tests.support.simulated.machine import SeededRandom
+from tests.support.builders.router import job_context
+from tests.support.fakes.router_plans import INDEXED, PlanExecutor, context
 from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.call import StalePlanError
 from trizone.cluster.wire import storage_pb2
@@ -22,17 +20,16 @@ OLDER = replace(INDEXED, schema_version=INDEXED.schema_version - 1)
 
 async def write(error=None, table=INDEXED, item=KEY):
     """The operation ids that were sent, and the types of the rejections. The first call meets `error`."""
-    sent, catalog = [], PlanCatalog()
+    sent = []
 
-    async def call_all(calls):
+    def node(call):
         reply = storage_pb2.Reply()
         if error and not sent:
             reply.transact.results.add(failure=failure_of(error))
-        sent.extend(call.operation_id for call in calls)
-        return [reply] * len(calls)
+        sent.append(call.operation_id)
+        return reply
 
-    executor = SimpleNamespace(topology=catalog.topology, call_all=call_all)
-    rejected = await write_all(JobContext(catalog, executor, None, None, SeededRandom(1)), table, [put_of(table, item)])
+    rejected = await write_all(job_context(context(PlanExecutor(node))), table, [put_of(table, item)])
     return sent, [each.type for each in rejected.values()]
 
 

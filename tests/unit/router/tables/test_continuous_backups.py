@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 from tests.support.fakes.router_tables import Catalog, ask, error, on_demand
@@ -14,7 +13,7 @@ def request(enabled, **more):
 
 async def test_the_period_stays_until_recovery_is_disabled(caplog):
     catalog = Catalog(on_demand())
-    catalog.archive = SimpleNamespace(window=AsyncMock(return_value=None))
+    catalog.archive.window = AsyncMock(return_value=None)
     steps = [(request(True, RecoveryPeriodInDays=7), 7), (request(True), 7), (request(False), 0), (request(True), 35)]
     for body, days in steps:
         caplog.clear()

@@ -1,12 +1,9 @@
 """UpdateTable's rules for strong consistency, and the description. Expected texts: see `router/tables/strong.py`."""
 
-from types import SimpleNamespace
-
 import pytest
 from msgspec.structs import replace
 
-from tests.support.fakes.router import ManualClock
-from tests.support.simulated.machine import SeededRandom
+from tests.support.builders.router import OfflineCatalog, request_context, router_settings
 from trizone.cluster.archive.records import recorded_table, restored_table
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
@@ -14,7 +11,6 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.journals import in_state, without_journal
 from trizone.router.access.permissions import Arns
 from trizone.router.apis.dynamodb import create_table, update_table, update_time_to_live
-from trizone.router.context import RequestContext
 from trizone.router.tables.global_tables import made_global_table
 from trizone.router.tables.strong import check_deletable, check_strong_request
 from trizone.router.tables.table_description import describe
@@ -24,8 +20,8 @@ STRONG = {"MultiRegionConsistency": "STRONG"}
 
 
 def context_at(level=Feature.STRONG_REGIONS):
-    catalog = SimpleNamespace(regions=REGIONS, topology=Topology(feature_level=level))
-    return RequestContext(catalog=catalog, executor=None, clock=ManualClock(), random=SeededRandom(1))
+    catalog = OfflineCatalog(Topology(feature_level=level), REGIONS)
+    return request_context(catalog=catalog, settings=router_settings(replicators=("replicator:1",)))
 
 
 def regions(action, *replicas, witness=None):

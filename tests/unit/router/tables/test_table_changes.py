@@ -18,7 +18,7 @@ class HalfUpgraded(Catalog):
 
 class ElectingLeaders(Catalog):
     async def wait_for(self, *_):
-        self._take(tuple(msgspec.structs.replace(table, status="ACTIVE") for table in self.tables))
+        self.set_tables(tuple(msgspec.structs.replace(table, status="ACTIVE") for table in self.tables))
         return True
 
 

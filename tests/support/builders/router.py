@@ -1,0 +1,89 @@
+"""Builds a router's real contexts and gateway, without a cluster."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+from msgspec.structs import replace
+
+from tests.support.fakes.router import CLUSTER, ManualClock
+from tests.support.simulated.machine import SeededRandom
+from trizone.cluster.archive.keys import unlock_with
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+from trizone.cluster.objects.storage import ConfiguredStorage
+from trizone.cluster.requests.executor import CallRunner, Executor
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.settings import RouterSettings
+from trizone.dynamo.strict import rules_in_force
+from trizone.router.catalog import RouterCatalog
+from trizone.router.context import RequestContext
+from trizone.router.jobs.run import JobContext
+
+
+class OfflineCatalog(RouterCatalog):
+    """A router's catalog that takes its views from the test. A refresh brings `after_refresh`, if that is set."""
+
+    def __init__(self, view: Topology | None = None, regions: tuple[str, ...] = ()) -> None:
+        super().__init__(MemoryTransport(MemoryNetwork()), CLUSTER, ())
+        self.regions = regions
+        self.after_refresh: Topology | None = None
+        self.refreshes = 0
+        if view is not None:
+            self.show(view)
+
+    def show(self, view: Topology) -> None:
+        """Replace the view, as an update from auto-admin does."""
+        self._topology = view
+
+    async def confirm(self) -> bool:
+        """Count the refresh, and answer it in auto-admin's place."""
+        self.refreshes += 1
+        await asyncio.sleep(0)
+        if self.after_refresh is not None:
+            self.show(self.after_refresh)
+        return True
+
+
+def router_settings(**changes: Any) -> RouterSettings:
+    """Return the default settings with these changes."""
+    return RouterSettings(cluster_id=CLUSTER, **changes)
+
+
+def request_context(
+    *,
+    catalog: RouterCatalog | None = None,
+    executor: CallRunner | None = None,
+    clock: Clock | None = None,
+    settings: RouterSettings | None = None,
+    **fields: Any,
+) -> RequestContext:
+    """Build a context as a router with these settings does, and replace its `fields`.
+
+    By default the catalog is empty, and the executor reaches no node.
+    """
+    catalog = catalog or OfflineCatalog()
+    clock = clock or ManualClock()
+    settings = settings or router_settings()
+    random = SeededRandom(1)
+    context = RequestContext(
+        catalog=catalog,
+        executor=executor or Executor(MemoryTransport(MemoryNetwork()), catalog, clock, CLUSTER),
+        clock=clock,
+        random=random,
+        region=settings.region,
+        account_id=settings.account_id,
+        settings=settings,
+        strict_rules=rules_in_force(is_strict=settings.strict),
+        storage=ConfiguredStorage(settings),
+        unlock=unlock_with(settings, clock, random),
+        background=Tasks(),
+    )
+    return replace(context, **fields)
+
+
+def job_context(context: RequestContext) -> JobContext:
+    """Build the context that the same router gives to its jobs."""
+    return JobContext(context.catalog, context.executor, context.storage, context.clock, context.random, context.unlock)
