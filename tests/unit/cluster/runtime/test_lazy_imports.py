@@ -29,5 +29,6 @@ def test_the_collector_is_left_as_it_was(request, enabled, frozen):
     (gc.enable if enabled else gc.disable)()
     (gc.freeze if frozen else gc.unfreeze)()
     with without_garbage_collection():
+        _imported = [[] for _ in range(2 * gc.get_threshold()[0])]
         assert not gc.isenabled()
     assert (gc.isenabled(), gc.get_freeze_count() > 0) == (enabled, frozen)
