@@ -1,20 +1,21 @@
-"""Spreads the cases of one test over `make test`, `make test-full` and `make soak`."""
+"""Spreads the cases of one test over `make test`, `make test-extended`, `make test-full` and `make soak`."""
 
 import pytest
 from hypothesis import settings
 
 
-def tiered(quick=(), *, slow=(), soak=()):
+def tiered(quick=(), *, extended=(), slow=(), soak=()):
     """Return values for `parametrize`. Each value runs in the first tier that names it."""
     marks = {}
-    for values, mark in ((quick, ()), (slow, pytest.mark.slow), (soak, pytest.mark.soak)):
+    tiers = ((quick, ()), (extended, pytest.mark.extended), (slow, pytest.mark.slow), (soak, pytest.mark.soak))
+    for values, mark in tiers:
         for value in values:
             marks.setdefault(value, mark)
     return [pytest.param(value, marks=mark) for value, mark in marks.items()]
 
 
 def examples(count, **more):
-    """Return Hypothesis settings for `count` examples, of which `make test` tries a quarter."""
+    """Return Hypothesis settings for `count` examples, of which CI tries a quarter."""
     return settings(max_examples=count * settings().max_examples // 100, **more)
 
 

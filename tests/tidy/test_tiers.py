@@ -1,4 +1,4 @@
-"""A tier runs all its stages, and its summary hides no failure and no skipped test."""
+"""A tier runs all its stages, keeps its budget and resumes, and its summary hides no failure and no skipped test."""
 
 import subprocess
 import sys
@@ -9,9 +9,12 @@ import pytest
 from tests.support.launching import eventually, is_alive
 from tests.support.sources import ROOT, python_files
 from tests.tiers import plans
+from tests.tiers.budgets import Budget, excesses
 from tests.tiers.plans import PYTEST, Stage
+from tests.tiers.results import COLLECTION, Finished, Result, append_result, read_results
+from tests.tiers.resuming import fingerprint, finished_tests
 from tests.tiers.running import run_stages
-from tests.tiers.summary import Finished, Result, has_passed, summary
+from tests.tiers.summary import has_passed, summary, verdict
 
 SAMPLE = """
 import pytest
@@ -34,10 +37,11 @@ def sample(tmp_path, monkeypatch):
     return (*PYTEST, "-p", "tests.tiers.plugin")
 
 
-def test_the_summary_names_failures_crashes_and_skips_of_all_stages(sample):
+def test_the_summary_names_failures_crashes_and_skips_of_all_stages(sample, tmp_path):
     soak = (*sample, "-m", "soak", f"--deadline={time.time() + 3600}")
     stages = [Stage("usual", sample, background=True), Stage("crash", ("sh", "-c", "exit 3")), Stage("soak", soak)]
-    assert list(summary(run_stages(stages, []), 7))[2:] == [
+    finished = run_stages(stages, [], tmp_path)
+    assert [*summary(finished), verdict(finished, 7, passed=has_passed(finished))][2:] == [
         "Skipped 1: install a browser",
         "  test_sample.py",
         "Skipped 1: beyond the time budget; give make soak more MINUTES",
@@ -55,7 +59,7 @@ def test_a_tier_passes_if_some_tests_ran_and_no_stage_failed(statuses, passes):
 
 
 def test_a_tier_fails_if_every_test_was_skipped():
-    assert not has_passed([Finished("stage", 0, [Result("test", "skipped", 0), Result("test", "", 0)])])
+    assert not has_passed([Finished("stage", 0, [Result("test", "skipped", 0), Result(COLLECTION, "", 0)])])
 
 
 def test_sigterm_ends_all_stages_and_fails_the_tier(tmp_path):
@@ -71,6 +75,91 @@ def test_sigterm_ends_all_stages_and_fails_the_tier(tmp_path):
         tier.terminate()
         assert b"FAILED: no test ran" in tier.stdout.read()
     assert (tier.returncode, [pid for pid in pids.read_text().split() if is_alive(int(pid))]) == (1, [])
+
+
+def run_tier(*arguments):
+    """Run a tier whose one stage has the tests of the current folder, each of which may take 0.01 s."""
+    program = """if True:
+        import pathlib
+        from tests.tiers import __main__, budgets, plans
+        plans.standard = plans.full = lambda: [plans.Stage("only", (*plans.PYTEST, "-p", "tests.tiers.plugin"))]
+        budgets.BUDGETS["standard"] = budgets.Budget(1000, 0.01, {})
+        __main__.INTERRUPTED_RUNS = pathlib.Path("runs").absolute()
+        __main__.repository_files = tuple
+        __main__._provide_seaweed = tuple
+        raise SystemExit(__main__.main())"""
+    done = subprocess.run([sys.executable, "-c", program, *arguments], stdout=subprocess.PIPE, text=True)
+    return done.returncode, done.stdout
+
+
+@pytest.mark.usefixtures("sample")
+def test_the_cpu_of_a_child_process_fails_a_tier_only_if_the_budget_is_enforced(tmp_path):
+    child = [sys.executable, "-c", "sum(range(10**7))"]
+    (tmp_path / "test_sample.py").write_text(f"import subprocess\ndef test_dear(): subprocess.run({child})")
+    assert run_tier("standard")[0] == 0
+    status, output = run_tier("standard", "--enforce-cpu")
+    assert status == 1
+    assert "test_sample.py::test_dear took" in output
+    assert "FAILED: 1 passed" in output
+
+
+@pytest.mark.parametrize(
+    ("costs", "slowness", "culprits"),
+    [
+        ([("a", 3)], 1, ["a"]),
+        ([("a", 3)], 2, []),
+        ([("a", 1.5)], 0.5, ["a"]),
+        ([("kill[1]", 5), ("kill[2]", 1)], 1, []),
+        ([("kill[1]", 7)], 1, ["kill[1]"]),
+        ([(name, 2) for name in "abcdef"], 1, ["The tier"]),
+        ([(COLLECTION, 9)] * 8, 1, []),
+        ([(COLLECTION, 9), ("a", 2)], 1, ["The tier"]),
+    ],
+)
+def test_a_budget_bounds_each_test_and_their_sum_in_calibrated_seconds(costs, slowness, culprits):
+    stage = Finished("stage", 0, [Result(test, "passed", 99, cpu_s=cpu_s) for test, cpu_s in costs])
+    found = excesses(Budget(10, 2, {"kill": 6}), [stage], slowness)
+    assert [sentence.partition(" took")[0] for sentence in found] == culprits
+
+
+@pytest.mark.usefixtures("sample")
+def test_the_full_tier_resumes_after_a_kill_and_begins_again_after_its_end(tmp_path):
+    (tmp_path / "test_first.py").write_text("def test_once(): print('ran', file=open('log', 'a'), flush=True)")
+    (tmp_path / "test_sample.py").write_text("import os\ndef test_kill(): os.path.exists('go') or os.kill(0, 9)")
+    assert run_tier("full")[0] == 1
+    (tmp_path / "go").touch()
+    for runs in (1, 2):
+        assert "PASSED: 2 passed" in run_tier("full")[1]
+        assert (tmp_path / "log").read_text().count("ran") == runs
+
+
+def test_tests_that_may_share_a_cluster_are_finished_only_with_their_file():
+    outcomes = {"whole::a": "passed", "whole::b": "skipped", "bad::a": "passed", "bad::b": "failed"}
+    outcomes |= {"half::a": "passed", "tests/unit/half::a": "passed"}
+    earlier = [Result(test, outcome, 0) for test, outcome in outcomes.items()]
+    assert finished_tests([*outcomes, "half::b", "tests/unit/half::b"], earlier) == {"whole::a", "tests/unit/half::a"}
+
+
+def test_a_resumed_tier_names_what_failed_before():
+    stage = Finished("stage", 0, [Result("flaky", "failed", 0), Result("flaky", "passed", 0)])
+    assert list(summary([stage]))[-2:] == ["Failed before an interruption, but not afterwards:", "  flaky"]
+
+
+def test_a_torn_result_hides_no_later_one(tmp_path):
+    (tmp_path / "results").write_text('["torn", "pas')
+    append_result(tmp_path / "results", Result("later", "failed", 1))
+    assert [result.test for result in read_results(tmp_path / "results")] == ["later"]
+
+
+def test_other_files_arguments_or_seeds_resume_nothing(tmp_path, monkeypatch):
+    source = tmp_path / "source.py"
+    source.write_text("a")
+    names = [fingerprint([source], []), fingerprint([source], ["-x"])]
+    assert fingerprint([source], []) == names[0]
+    source.write_text("b")
+    names.append(fingerprint([source], []))
+    monkeypatch.setenv("TRIZONE_FRESH_SEED", "another")
+    assert len({*names, fingerprint([source], [])}) == 4
 
 
 def test_every_test_file_belongs_to_a_stage_of_its_tier():

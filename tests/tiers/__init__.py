@@ -1,1 +1,1 @@
-"""The three tiers of tests: what each one runs, and the summary at its end."""
+"""The tiers of tests: what each one runs, what it may cost, and the summary at its end."""

@@ -8,6 +8,8 @@ CORES = min(8, len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") 
 PYTEST = (sys.executable, "-m", "pytest")
 COMPUTING = ("tests/simulation", "tests/property", "tests/tidy")
 """These suites never depend on real time, so they can take whatever CPU the others leave."""
+INDEPENDENT = (*COMPUTING, "tests/unit")
+"""The tests of these suites run in any order and process."""
 CLUSTERS = ("tests/chaos", "tests/released", "tests/integration", "tests/conformance")
 BY_TEST = (f"-n{CORES}", "--dist=worksteal")
 BY_FILE = (f"-n{CORES // 2 + 2}", "--dist=loadfile", "--no-loadscope-reorder")
@@ -25,7 +27,11 @@ class Stage(NamedTuple):
 
 
 def standard() -> list[Stage]:
-    return _stages(CLUSTERS, "-m", "not slow", "--hypothesis-profile=quick")
+    return _stages(CLUSTERS, "-m", "not extended and not slow", "--hypothesis-profile=quick")
+
+
+def extended() -> list[Stage]:
+    return _stages(CLUSTERS, "-m", "extended and not slow", "--hypothesis-profile=quick")
 
 
 def full() -> list[Stage]:

@@ -1,6 +1,5 @@
-"""The pytest side of the tiers: selects soak tests, keeps their deadline, and writes results for the summary."""
+"""The pytest side of the tiers: selects the tests that are due, keeps a soak's deadline, and records results."""
 
-import json
 import time
 from pathlib import Path
 from random import Random
@@ -8,7 +7,9 @@ from random import Random
 import pytest
 
 from tests.tiers.plans import COMPUTING
-from tests.tiers.summary import Result
+from tests.tiers.recording import CpuMeter, Recorder
+from tests.tiers.results import read_results
+from tests.tiers.resuming import finished_tests
 
 COMPUTING_TIMEOUT_S = 1800
 """Background tests can wait long for a core. The simulation detects its deadlocks itself."""
@@ -16,19 +17,36 @@ COMPUTING_TIMEOUT_S = 1800
 
 def pytest_addoption(parser):
     parser.addoption("--record-seeds", action="store_true", help="save the seed that finds each simulated mutant")
-    parser.addoption("--results", metavar="FILE", help="write each test's outcome and duration as JSON")
+    parser.addoption("--results", metavar="FILE", help="append each test's outcome, duration and CPU time as JSON")
+    parser.addoption("--resume", metavar="COUNT", type=int, help="leave out what the first COUNT results have finished")
     parser.addoption("--deadline", metavar="EPOCH_SECONDS", type=float, help="skip the tests that would end later")
 
 
+def pytest_configure(config):
+    if config.option.results:
+        path = Path(config.option.results).absolute()
+        config.pluginmanager.register(CpuMeter(path))
+        if not hasattr(config, "workerinput"):
+            config.pluginmanager.register(Recorder(path))
+
+
+@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
     if "soak" not in config.option.markexpr:
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("soak")])
-        items[:] = [item for item in items if not item.get_closest_marker("soak")]
+        _deselect(config, items, {item.nodeid for item in items if item.get_closest_marker("soak")})
+    if config.option.resume:  # a worker that replaces a crashed one finds more results, but must select the same tests
+        earlier = read_results(Path(config.option.results))[: config.option.resume]
+        _deselect(config, items, finished_tests([item.nodeid for item in items], earlier))
     if config.option.deadline:  # so that short runs do not always skip the same tests
         Random(config.option.deadline).shuffle(items)
     for item in items:
         if item.nodeid.startswith(COMPUTING):
             item.add_marker(pytest.mark.timeout(COMPUTING_TIMEOUT_S))
+
+
+def _deselect(config, items, tests):
+    config.hook.pytest_deselected(items=[item for item in items if item.nodeid in tests])
+    items[:] = [item for item in items if item.nodeid not in tests]
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -37,18 +55,3 @@ def pytest_runtest_setup(item):
         minutes = max((marker.kwargs.get("minutes", 0) for marker in item.iter_markers("soak")), default=0)
         if time.time() + 60 * minutes > deadline:
             pytest.skip("beyond the time budget; give make soak more MINUTES")
-
-
-def pytest_terminal_summary(terminalreporter, config):
-    if config.option.results and not hasattr(config, "workerinput"):
-        results = [
-            Result(report.nodeid, outcome, getattr(report, "duration", 0), _skip_reason(report))
-            for outcome, reports in terminalreporter.stats.items()
-            for report in reports
-            if isinstance(report, pytest.TestReport | pytest.CollectReport)
-        ]
-        Path(config.option.results).write_text(json.dumps(results))
-
-
-def _skip_reason(report):
-    return report.longrepr[2].removeprefix("Skipped: ") if isinstance(report.longrepr, tuple | list) else ""

@@ -1,47 +1,53 @@
 """Runs stages as processes, and collects their results."""
 
-import json
 import os
 import signal
 import subprocess
 import sys
-import tempfile
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from tests.tiers.plans import Stage
-from tests.tiers.summary import INTERRUPTED, Finished, Result
+from tests.tiers.results import Finished, read_results
+from tests.tiers.summary import INTERRUPTED
 
 GRACE_S = 30
 FAVOURED_NICE = -7
 """As much CPU as five services get, for the workers with their clients and in-process clusters."""
 
 
-def run_stages(stages: Sequence[Stage], arguments: Sequence[str]) -> list[Finished]:
-    """Run every stage, also after a failure. The output of a background stage waits in its pipe until the end."""
+def run_stages(stages: Sequence[Stage], arguments: Sequence[str], folder: Path) -> list[Finished]:
+    """Run every stage, also after a failure. The output of a background stage waits in its pipe until the end.
+
+    Each stage adds its results to a file in `folder`, and leaves out the tests that this file shows as finished.
+    """
     processes, statuses = {}, {}
-    with tempfile.TemporaryDirectory() as folder:
-        try:
-            for stage in stages:
-                command = [*stage.command, f"--results={folder}/{stage.name}", *arguments]
-                # In a group of its own, a stage with its workers gets exactly one SIGINT, from `_interrupt`.
-                processes[stage] = subprocess.Popen(
-                    ["nice", *command] if stage.background else command,
-                    stdin=subprocess.DEVNULL,
-                    stdout=subprocess.PIPE if stage.background else None,
-                    stderr=subprocess.STDOUT,
-                    process_group=None if stage.favoured else 0,
-                    start_new_session=stage.favoured,
-                )
-                if stage.favoured:
-                    _favour_session(processes[stage].pid)
-                if not stage.background:
-                    statuses[stage] = _follow(stage, processes[stage])
-            statuses |= {stage: _follow(stage, processes[stage]) for stage in stages if stage.background}
-        except KeyboardInterrupt:
-            _interrupt([process for process in processes.values() if process.poll() is None])
-        return [Finished(each.name, statuses.get(each, INTERRUPTED), _read(Path(folder, each.name))) for each in stages]
+    try:
+        for stage in stages:
+            processes[stage] = _start(stage, arguments, folder / stage.name)
+            if not stage.background:
+                statuses[stage] = _follow(stage, processes[stage])
+        statuses |= {stage: _follow(stage, processes[stage]) for stage in stages if stage.background}
+    except KeyboardInterrupt:
+        _interrupt([process for process in processes.values() if process.poll() is None])
+    return [Finished(each.name, statuses.get(each, INTERRUPTED), read_results(folder / each.name)) for each in stages]
+
+
+def _start(stage: Stage, arguments: Sequence[str], results: Path) -> subprocess.Popen:
+    """Start a stage in a group of its own, so that it and its workers get exactly one SIGINT, from `_interrupt`."""
+    command = [*stage.command, f"--results={results}", *arguments, f"--resume={len(read_results(results))}"]
+    process = subprocess.Popen(
+        ["nice", *command] if stage.background else command,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE if stage.background else None,
+        stderr=subprocess.STDOUT,
+        process_group=None if stage.favoured else 0,
+        start_new_session=stage.favoured,
+    )
+    if stage.favoured:
+        _favour_session(process.pid)
+    return process
 
 
 def _favour_session(pid: int) -> None:
@@ -71,7 +77,3 @@ def _interrupt(processes: Sequence[subprocess.Popen]) -> None:
     for process in processes:
         with suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
-
-
-def _read(path: Path) -> list[Result]:
-    return [Result(*row) for row in json.loads(path.read_text())] if path.exists() else []

@@ -2,7 +2,8 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+
+from tests.tiers.results import COLLECTION, Finished, Result
 
 INTERRUPTED, BAD_USAGE, NOTHING_SELECTED = 2, 4, 5
 """Exit statuses of pytest."""
@@ -10,51 +11,62 @@ _CAUSES = {INTERRUPTED: "was interrupted", BAD_USAGE: "could not start with thes
 FILES_SHOWN = 10
 
 
-class Result(NamedTuple):
-    """One phase of a test. A set-up or tear-down that went well has an empty `outcome`."""
-
-    test: str
-    outcome: str
-    seconds: float
-    skip_reason: str = ""
-
-    @property
-    def file(self) -> str:
-        return self.test.partition("::")[0]
-
-
-class Finished(NamedTuple):
-    """A stage with its exit status."""
-
-    name: str
-    status: int
-    results: Sequence[Result]
+def _latest(stages: Sequence[Finished]) -> list[Result]:
+    """Return the last result of each test. A resumed stage also has those from before its interruption."""
+    by_test = {result.test: result for stage in stages for result in stage.results if result.test != COLLECTION}
+    return list(by_test.values())
 
 
 def has_passed(stages: Sequence[Finished]) -> bool:
     """Whether no stage failed, at least one had tests, and not all of those were skipped."""
-    outcomes = {result.outcome for stage in stages for result in stage.results if result.outcome}
-    return {stage.status for stage in stages} - {NOTHING_SELECTED} == {0} and outcomes != {"skipped"}
+    statuses = {stage.status for stage in stages}
+    outcomes = {result.outcome for result in _latest(stages)}
+    had_tests = 0 in statuses or "passed" in outcomes
+    return statuses <= {0, NOTHING_SELECTED} and had_tests and outcomes != {"skipped"}
 
 
-def summary(stages: Sequence[Finished], seconds: float) -> Iterator[str]:
-    """Yield the slowest files, the skipped tests by reason, the failures and the verdict."""
-    results = [result for stage in stages for result in stage.results]
-    by_file: Counter[str] = Counter()
-    for result in results:
-        by_file[result.file] += result.seconds
-    if by_file:
-        yield "Slowest files, with their waits for a core:"
-    yield from (f"  {took:5.0f} s  {file}" for file, took in by_file.most_common(FILES_SHOWN))
+def was_interrupted(stages: Sequence[Finished]) -> bool:
+    """Whether a stage was interrupted or killed."""
+    return any(stage.status == INTERRUPTED or stage.status < 0 for stage in stages)
+
+
+def summary(stages: Sequence[Finished]) -> Iterator[str]:
+    """Yield the most expensive files, the skipped tests by reason, and the failures."""
+    results = _latest(stages)
+    yield from _expensive_files(results)
     skipped = [result for result in results if result.outcome == "skipped"]
     for reason, count in Counter(result.skip_reason for result in skipped).most_common():
         yield f"Skipped {count}: {reason}"
         yield from sorted({f"  {result.file}" for result in skipped if result.skip_reason == reason})
     for stage in stages:
-        if stage.status not in (0, NOTHING_SELECTED):
-            cause = _CAUSES.get(stage.status, f"failed with exit status {stage.status}")
-            yield f"The stage '{stage.name}' {cause}."
-            yield from sorted({f"  {each.test}" for each in stage.results if each.outcome in ("failed", "error")})
-    counts = Counter(result.outcome for result in results if result.outcome)
+        yield from _failures(stage)
+
+
+def verdict(stages: Sequence[Finished], seconds: float, *, passed: bool) -> str:
+    """Return the last line of a tier's output."""
+    counts = Counter(result.outcome for result in _latest(stages))
     total = ", ".join(f"{count} {outcome}" for outcome, count in counts.most_common()) or "no test ran"
-    yield f"{'PASSED' if has_passed(stages) else 'FAILED'}: {total} in {seconds:.0f} s"
+    return f"{'PASSED' if passed else 'FAILED'}: {total} in {seconds:.0f} s"
+
+
+def _expensive_files(results: Sequence[Result]) -> Iterator[str]:
+    cpu_s: Counter[str] = Counter()
+    seconds: Counter[str] = Counter()
+    for result in results:
+        cpu_s[result.file] += result.cpu_s
+        seconds[result.file] += result.seconds
+    if results:
+        yield "Most expensive files:"
+    for file, cost_s in cpu_s.most_common(FILES_SHOWN):
+        yield f"  {cost_s:4.0f} s of CPU in {seconds[file]:4.0f} s  {file}"
+
+
+def _failures(stage: Finished) -> Iterator[str]:
+    failing = {result.test for result in _latest([stage]) if result.has_failed}
+    if recovered := {result.test for result in stage.results if result.has_failed} - failing:
+        yield "Failed before an interruption, but not afterwards:"
+        yield from (f"  {test}" for test in sorted(recovered))
+    if stage.status not in (0, NOTHING_SELECTED):
+        cause = _CAUSES.get(stage.status, f"failed with exit status {stage.status}")
+        yield f"The stage '{stage.name}' {cause}."
+        yield from (f"  {test}" for test in sorted(failing))

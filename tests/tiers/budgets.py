@@ -1,0 +1,46 @@
+"""The CPU budgets of the tiers that CI runs, in calibrated seconds. Raise one only with a reason beside it."""
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from tests.tiers.results import COLLECTION, Finished
+
+
+class Budget(NamedTuple):
+    """What a whole tier and each of its tests may cost."""
+
+    total_s: float
+    test_s: float
+    exceptions: dict[str, float]
+    """Other limits for the tests whose names begin with these texts."""
+
+    def limit_of(self, test: str) -> float:
+        return next((limit for prefix, limit in self.exceptions.items() if test.startswith(prefix)), self.test_s)
+
+
+BUDGETS = {
+    "standard": Budget(550, 6, {}),
+    "extended": Budget(1000, 40, {}),
+}
+
+
+def calibrated_total_s(stages: Sequence[Finished], slowness: float) -> float:
+    """Return what the stages cost. Each one's collection counts once, so that the number of cores does not matter."""
+    total_s = 0.0
+    for stage in stages:
+        total_s += sum(result.cpu_s for result in stage.results if result.test != COLLECTION)
+        total_s += max((result.cpu_s for result in stage.results if result.test == COLLECTION), default=0)
+    return total_s / slowness
+
+
+def excesses(budget: Budget, stages: Sequence[Finished], slowness: float) -> Iterator[str]:
+    """Yield a sentence for each test that costs too much, and one if the whole tier does."""
+    for stage in stages:
+        for result in stage.results:
+            cost_s = result.cpu_s / slowness
+            limit_s = budget.limit_of(result.test)
+            if cost_s > limit_s and result.test != COLLECTION:
+                yield f"{result.test} took {cost_s:.1f} calibrated seconds, and may take {limit_s}."
+    total_s = calibrated_total_s(stages, slowness)
+    if total_s > budget.total_s:
+        yield f"The tier took {total_s:.0f} calibrated seconds, and may take {budget.total_s}."
