@@ -91,6 +91,8 @@ class Cluster:
         dax: Whether to start a cache for DAX clients in `region`.
         strict: Whether to refuse and page requests as AWS does where Trizone is otherwise more lenient. See
             docs/using/strict.md. The setting of the same name takes precedence.
+        lazy_partitions: Whether a small partition gets its followers only when a fault or an operator needs them, which
+            makes tables and resets cheaper. With False, every write is replicated, as in a cluster of processes.
 
     Raises:
         ValueError: An argument or setting is invalid. `start` raises it for a bad seed.
@@ -108,6 +110,7 @@ class Cluster:
         encrypt: bool | str | os.PathLike[str] = False,
         dax: bool = False,
         strict: bool = False,
+        lazy_partitions: bool = True,
     ) -> None:
         self.regions = (region, *other_regions)
         if isinstance(other_regions, str) or len(set(self.regions)) < len(self.regions):
@@ -125,6 +128,7 @@ class Cluster:
         if self._dax_settings and not dax:
             raise ValueError(f"the setting {min(self._dax_settings)} needs dax=True")
         self._has_dax = dax
+        self._lazy_partitions = lazy_partitions
         self._cache: CacheService | None = None
         if encrypt and encrypt is not True:
             self._router_settings["encryption_key_file"] = os.path.abspath(encrypt)
@@ -481,7 +485,7 @@ class Cluster:
                 "replicators": replicators,
             },
             clock=self._clock,
-            lazy_partitions=True,
+            lazy_partitions=self._lazy_partitions,
             admin_settings=self._admin_settings,
             log_segment_bytes=LOG_SEGMENT_BYTES_MIN,  # allocating larger logs would take half of a start
             **self._node_settings,

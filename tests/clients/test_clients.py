@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + RUN_SE
 @pytest.fixture(scope="module")
 def url() -> Iterator[str]:
     """The endpoint of a cluster inside this process, which verifies what the clients sign."""
-    with Cluster(credentials=("any", "any")) as cluster:
+    with Cluster(credentials=("any", "any"), lazy_partitions=False) as cluster:
         yield cluster.endpoint
 
 

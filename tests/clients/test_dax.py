@@ -25,7 +25,7 @@ KEY = {"p": s("tea")}
 
 @pytest.fixture
 def cluster():
-    with Cluster(dax=True) as cluster:
+    with Cluster(dax=True, lazy_partitions=False) as cluster:
         cluster.client().create_table(**new_table("shop", "p:S"))
         yield cluster
 

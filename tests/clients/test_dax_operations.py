@@ -100,7 +100,11 @@ def language(request):
 
 @pytest.fixture(scope="module")
 def parts(language):
-    with Cluster(dax=True) as cached, Cluster() as plain, dax_client(language, cached.dax.endpoint) as dax:
+    with (
+        Cluster(dax=True, lazy_partitions=False) as cached,
+        Cluster(lazy_partitions=False) as plain,
+        dax_client(language, cached.dax.endpoint) as dax,
+    ):
         yield cached, plain, dax
 
 

@@ -15,7 +15,7 @@ ITEMS = [{"p": str(number), "v": "x" * 4000} for number in range(200)]
 
 @pytest.fixture
 def cluster():
-    with Cluster(settings={"throttling": "dynamodb", "burst_seconds": 1}) as cluster:
+    with Cluster(settings={"throttling": "dynamodb", "burst_seconds": 1}, lazy_partitions=False) as cluster:
         units = {"ReadCapacityUnits": 1000, "WriteCapacityUnits": 200}
         table = new_table("throttled", "p:S", BillingMode="PROVISIONED", ProvisionedThroughput=units)
         cluster.client().create_table(**table)

@@ -2,6 +2,8 @@
 
 `pytest tests/conformance --url URL` tests whatever answers there, DynamoDB itself included; without it a strict
 cluster is started inside this process. A Trizone at that URL needs the setting `strict`.
+
+That cluster has three replicas of each partition. The extended tier repeats the tests with lazy partitions.
 """
 
 from __future__ import annotations
@@ -11,12 +13,19 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.endpoint import Client, Http, connect, new_table, random_name
+from tests.support.tiers import tiered
 from trizone import Cluster
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """`--url`."""
     parser.addoption("--url", help="endpoint to test; default: a cluster inside this process")
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Run each test with both kinds of partitions, unless an endpoint is given."""
+    if "url" in metafunc.fixturenames and not metafunc.config.getoption("--url", default=None):
+        metafunc.parametrize("url", tiered(["replicated"], extended=["lazy"]), indirect=True)
 
 
 @pytest.fixture(scope="session")
@@ -26,7 +35,7 @@ def url(request: pytest.FixtureRequest) -> Iterator[str]:
     if given:
         yield given.rstrip("/")
         return
-    with Cluster(strict=True) as cluster:
+    with Cluster(strict=True, lazy_partitions=request.param == "lazy") as cluster:
         yield cluster.endpoint
 
 

@@ -37,7 +37,7 @@ NO_RETRIES = botocore.config.Config(retries={"total_max_attempts": 1})
 
 
 def client_with(**settings):
-    with Cluster(settings={"throttling": "dynamodb", **settings}) as cluster:
+    with Cluster(settings={"throttling": "dynamodb", **settings}, lazy_partitions=False) as cluster:
         yield cluster.client(config=NO_RETRIES)
 
 
@@ -132,7 +132,9 @@ def test_a_hot_index_partition_throttles_writes_to_the_tables_other_partitions(s
 
 
 def test_the_control_plane_has_a_limit():
-    with Cluster(settings={"throttling": "dynamodb", "control_plane_requests_per_second": 1}) as cluster:
+    with Cluster(
+        settings={"throttling": "dynamodb", "control_plane_requests_per_second": 1}, lazy_partitions=False
+    ) as cluster:
         error = first_error(cluster.client(config=NO_RETRIES).list_tables)
     check(error, "", THROTTLING, "The rate of control plane requests made by this account is too high", "")
 

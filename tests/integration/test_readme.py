@@ -30,7 +30,7 @@ def snippet(language: str, about: str) -> str:
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
     """A cluster on which the Python snippet has run."""
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         exec(snippet("python", "create_table").replace(ENDPOINT, cluster.endpoint), {})
         yield cluster
 

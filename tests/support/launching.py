@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import queue
@@ -12,13 +13,14 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from pathlib import Path
 from typing import Any, TypeVar
 
 import pytest
 
 from tests.support.sources import HAS_GIT, ROOT
+from trizone.__main__ import main
 
 T = TypeVar("T")
 READY = "Trizone is ready at "
@@ -57,6 +59,13 @@ def finished(*arguments: str, timeout: float = 30) -> subprocess.CompletedProces
         check=False,
         start_new_session=True,
     )
+
+
+def called(*arguments: str) -> subprocess.CompletedProcess[str]:
+    """As `finished`, but in this process, which is much cheaper. It suits commands that start nothing."""
+    with redirect_stdout(io.StringIO()) as output, redirect_stderr(io.StringIO()) as errors:
+        code = main(arguments)
+    return subprocess.CompletedProcess(arguments, code, output.getvalue(), errors.getvalue())
 
 
 def eventually(what: Callable[[], T], timeout: float = 20.0) -> T:

@@ -1,5 +1,7 @@
 """Tests share code through helper modules, and suites share it through `tests/support/`."""
 
+import ast
+
 from tests.support.sources import imported_modules, python_files, tree
 
 SHARED = ("tests.support", "tests.tiers", "tests.simulation.checkers", "tests.simulation.workloads")
@@ -27,3 +29,23 @@ def test_a_suite_imports_only_itself_and_what_is_shared():
         return (own,) if own == "tests.support" else (own, *SHARED, *listed)
 
     assert not [(path, name) for path, name in imports_of_tests() if not name.startswith(allowed(path))]
+
+
+def test_no_fixture_gets_lazy_partitions_by_default():
+    """Their writes are not replicated. Clusters with several regions or auto-admins never have them."""
+    suites = ("tests/integration/", "tests/conformance/", "tests/clients/")
+    undecided = [
+        f"{path}:{call.lineno}"
+        for path in python_files("tests")
+        if path.startswith(suites)
+        for call in calls_in_fixtures(path)
+        if ast.unparse(call.func) in ("Cluster", "trizone.Cluster")
+        and {keyword.arg for keyword in call.keywords}.isdisjoint({"lazy_partitions", "other_regions", "auto_admins"})
+    ]
+    assert not undecided, "pass lazy_partitions=False, or True to test them"
+
+
+def calls_in_fixtures(path):
+    for function in tree(path).body:
+        if any("fixture" in ast.unparse(each) for each in getattr(function, "decorator_list", ())):
+            yield from (node for node in ast.walk(function) if isinstance(node, ast.Call))

@@ -35,7 +35,7 @@ def kms():
 
 @pytest.fixture
 def cluster(kms):
-    with Cluster(settings={"kms_endpoint": kms.meta.endpoint_url, **QUICK}) as running_cluster:
+    with Cluster(settings={"kms_endpoint": kms.meta.endpoint_url, **QUICK}, lazy_partitions=False) as running_cluster:
         yield running_cluster
 
 

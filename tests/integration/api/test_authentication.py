@@ -20,7 +20,7 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from tests.support.launching import Up, eventually, finished, pids_of, running
+from tests.support.launching import Up, called, eventually, finished, pids_of, running
 from tests.support.signing import signed
 
 IDLE_CONNECTIONS = 5_000
@@ -40,7 +40,7 @@ class Site:
 
     def user(self, *arguments: str) -> Any:
         """What `trizone user` prints."""
-        done = finished("user", *arguments, "--json", "--data", str(self.data))
+        done = called("user", *arguments, "--json", "--data", str(self.data))
         assert done.returncode == 0, done.stderr
         shown = json.loads(done.stdout) if done.stdout.startswith(("{", "[")) else {}
         self.secrets += [shown[name] for name in ("secret", "session_token") if name in shown]
@@ -324,7 +324,7 @@ def test_users_made_without_authentication_are_encrypted_with_the_named_key_file
     data, key = ("--data", str(tmp_path / "data")), tmp_path / "named.key"
     with running("--port", "0", *data, "--key-file", str(key)) as up:
         up.endpoint()
-        assert finished("user", "create", "app", *data).returncode == 0
+        assert called("user", "create", "app", *data).returncode == 0
     assert list(tmp_path.rglob("*.key")) == [key]
 
 

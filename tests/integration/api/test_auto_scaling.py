@@ -274,7 +274,7 @@ def test_a_signature_holds_only_for_its_own_service():
         )
         return client
 
-    with Cluster(credentials=("key", "secret")) as cluster:
+    with Cluster(credentials=("key", "secret"), lazy_partitions=False) as cluster:
         scaling = cluster.client("application-autoscaling")
         assert scaling.describe_scalable_targets(ServiceNamespace="dynamodb")["ScalableTargets"] == []
         describe = signed_for(scaling, "dynamodb").describe_scalable_targets

@@ -12,7 +12,7 @@ NOT_FOUND = "ResourceNotFoundException"
 
 @pytest.fixture
 def cluster(tmp_path):
-    with Cluster(settings={"archive": tmp_path.as_uri()}) as cluster:
+    with Cluster(settings={"archive": tmp_path.as_uri()}, lazy_partitions=False) as cluster:
         yield cluster
 
 
@@ -84,7 +84,7 @@ def test_a_table_with_recovery_leaves_both_its_backup_and_its_stream(cluster):
 
 
 def test_the_stream_goes_after_its_retention():
-    with Cluster(settings={"stream_retention": 0.2}) as cluster:
+    with Cluster(settings={"stream_retention": 0.2}, lazy_partitions=False) as cluster:
         client, streams = cluster.client(), cluster.client("dynamodbstreams")
         arn = arn_of(client, table := create(client))
         client.delete_table(TableName=table)

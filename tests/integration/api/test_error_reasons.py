@@ -14,7 +14,7 @@ def reason_header(call, **request):
 
 
 def test_only_errors_with_a_reason_have_the_header():
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         client, stacks = cluster.client(), cluster.client("cloudformation")
         create(client, name="orders")
         assert reason_header(client.put_item, TableName="orders", Item=key("")) == "empty-key"

@@ -58,7 +58,10 @@ class Destination:
 
 @pytest.fixture(scope="module")
 def cluster():
-    with KINESIS.served() as url, Cluster(settings={"kinesis_endpoint": url, "ttl_sweep_interval": 0.2}) as started:
+    with (
+        KINESIS.served() as url,
+        Cluster(settings={"kinesis_endpoint": url, "ttl_sweep_interval": 0.2}, lazy_partitions=False) as started,
+    ):
         yield started
 
 
@@ -116,7 +119,7 @@ def test_a_stream_that_cannot_be_used_fails_after_the_call(table):
 
 
 def test_without_an_endpoint_the_description_names_the_setting():
-    with Cluster() as plain:
+    with Cluster(lazy_partitions=False) as plain:
         table = Destination(plain)
         table.call("enable")
         assert "kinesis_endpoint" in table.listed()[0]["DestinationStatusDescription"]

@@ -21,7 +21,7 @@ UNPROJECTED = "x" * 5000
 
 @pytest.fixture(scope="module")
 def client() -> Iterator[Any]:
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         yield cluster.client()
 
 

@@ -16,7 +16,7 @@ KEY = {"id": {"S": "k"}}
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with Cluster(settings={"archive": tmp_path_factory.mktemp("archive").as_uri()}) as running:
+    with Cluster(settings={"archive": tmp_path_factory.mktemp("archive").as_uri()}, lazy_partitions=False) as running:
         yield running
 
 

@@ -185,7 +185,7 @@ def test_watching_needs_its_permission_which_opens_no_other_route(client_of):
 
 def test_nothing_is_tapped_without_a_watcher_and_no_value_is_kept_without_the_setting(monkeypatch):
     with (
-        Cluster(settings={"capture_values": False}) as cluster,
+        Cluster(settings={"capture_values": False}, lazy_partitions=False) as cluster,
         closing(RouterClient(parse_endpoint(cluster.endpoint))) as api,
     ):
         with monkeypatch.context() as patch:

@@ -68,7 +68,7 @@ def test_queries_return_the_same_bytes_after_splits(count):
         for query in (table, filtered, {**index, "Limit": count // 30})
     ]
     with (
-        trizone.Cluster(settings={"index_wait_seconds": 5}) as cluster,
+        trizone.Cluster(settings={"index_wait_seconds": 5}, lazy_partitions=False) as cluster,
         closing(http.client.HTTPConnection(urlsplit(cluster.endpoint).netloc)) as connection,
     ):
         call(connection, "CreateTable", TABLE)

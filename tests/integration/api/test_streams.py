@@ -22,7 +22,7 @@ INVALID = "One or more parameter values were invalid: "
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         yield cluster
 
 
@@ -410,7 +410,7 @@ def test_create_table_checks_the_specification(client: Any) -> None:
 
 
 def test_a_stream_from_before_an_upgrade_keeps_its_ending_numbers(monkeypatch):
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         client, streams = cluster.client(), cluster.client("dynamodbstreams")
         with monkeypatch.context() as older:
             older.setattr(Topology, "enabled", lambda _, feature: feature < Feature.EXACT_SHARD_ENDS)

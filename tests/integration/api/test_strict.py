@@ -20,7 +20,7 @@ OTHER_REGIONS = ["eu-west-1", "us-west-2"]
 
 @pytest.fixture(scope="module")
 def clusters():
-    with Cluster() as lenient, Cluster(strict=True) as strict:
+    with Cluster(lazy_partitions=False) as lenient, Cluster(strict=True, lazy_partitions=False) as strict:
         yield {False: lenient, True: strict}
 
 
@@ -63,7 +63,7 @@ def test_a_client_learns_the_rules(cluster, strict):
 
 def test_learning_the_rules_needs_no_permission():
     with (
-        Cluster(credentials=("a", "b"), settings={"strict": True}) as cluster,
+        Cluster(credentials=("a", "b"), settings={"strict": True}, lazy_partitions=False) as cluster,
         closing(RouterClient(parse_endpoint(cluster.endpoint), {})) as router,
     ):
         assert strict_rules_of(router) == set(StrictRule)

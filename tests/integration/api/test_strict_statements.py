@@ -26,7 +26,7 @@ def clients():
         "KeySchema": [{"AttributeName": "slot", "KeyType": "HASH"}, {"AttributeName": "shelf", "KeyType": "RANGE"}],
         "Projection": {"ProjectionType": "ALL"},
     }
-    with Cluster() as lenient, Cluster(strict=True) as strict:
+    with Cluster(lazy_partitions=False) as lenient, Cluster(strict=True, lazy_partitions=False) as strict:
         clients = {False: lenient.client(), True: strict.client()}
         for client in clients.values():
             client.create_table(**new_table("books", "shelf:N", "slot:N", GlobalSecondaryIndexes=[index]))

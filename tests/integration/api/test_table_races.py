@@ -77,7 +77,7 @@ def outcomes(endpoint, calls, seed, count):
 )
 @pytest.mark.parametrize("calls", [pytest.param(CALLS, id="all"), pytest.param(CALLS[:8], id="create and delete")])
 def test_concurrent_operations_on_one_name_never_answer_with_a_server_error(calls, seed, count):
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         client = cluster.client()
         client.create_table(TableName="source", **SCHEMA)
         recovery = {"PointInTimeRecoveryEnabled": True}
@@ -99,7 +99,7 @@ def test_a_deletion_that_is_sent_again_spares_the_next_table_of_that_name(monkey
         await asyncio.to_thread(client.put_item, **NAME, Item=KEY)
         return await delete(changes, *arguments)
 
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         (client := cluster.client()).create_table(**NAME, **SCHEMA)
         monkeypatch.setattr(CatalogChanges, "delete_table", sent_twice)
         with pytest.raises(ClientError, match="ResourceNotFoundException"):

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
 
+from tests.support.launching import eventually
 from trizone import Cluster
 
 SECONDS_MAX = 20.0
@@ -18,7 +19,7 @@ FIVE_YEARS_AND_A_DAY = (5 * 365 + 2) * 86_400
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         yield cluster
 
 
@@ -54,14 +55,6 @@ def enable(client: Any, table: str, attribute: str = "expires", *, enabled: bool
 
 def described(client: Any, table: str) -> Any:
     return client.describe_time_to_live(TableName=table)["TimeToLiveDescription"]
-
-
-def until(holds: Callable[[], bool]) -> None:
-    """Wait for what the sweep is to bring about."""
-    deadline = time.monotonic() + SECONDS_MAX
-    while not holds():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
 
 
 def names(client: Any, table: str, **members: Any) -> set[str]:
@@ -101,7 +94,7 @@ def test_only_expired_items_are_deleted(client: Any, cluster: Cluster) -> None:
     assert described(client, table) == {"TimeToLiveStatus": "ENABLED", "AttributeName": "expires"}
     client.put_item(TableName=table, Item={"pk": {"S": "after"}, "expires": {"N": f"{now - 60}.5"}})
     stay = {"text", "ancient", "future", "missing"}
-    until(lambda: names(client, table, ConsistentRead=True) == stay)
+    eventually(lambda: names(client, table, ConsistentRead=True) == stay)
     removed = [record for record in records(cluster, table) if record["eventName"] == "REMOVE"]
     assert {record["dynamodb"]["Keys"]["pk"]["S"] for record in removed} == {"before", "after"}
     assert all("OldImage" in record["dynamodb"] for record in removed)
@@ -140,11 +133,11 @@ def test_a_key_may_tell_the_time_and_indexes_follow(client: Any) -> None:
     now = int(time.time())
     for name, at in (("gone", now - 60), ("here", now + 3600)):
         client.put_item(TableName=table, Item={"pk": {"S": name}, "expires": {"N": str(at)}, "g": {"S": "g"}})
-    until(lambda: names(client, table, IndexName="global") == {"gone", "here"})
+    eventually(lambda: names(client, table, IndexName="global") == {"gone", "here"})
     enable(client, table)
-    until(lambda: names(client, table, ConsistentRead=True) == {"here"})
+    eventually(lambda: names(client, table, ConsistentRead=True) == {"here"})
     assert names(client, table, IndexName="local", ConsistentRead=True) == {"here"}
-    until(lambda: names(client, table, IndexName="global") == {"here"})
+    eventually(lambda: names(client, table, IndexName="global") == {"here"})
 
 
 def test_changes_that_cannot_be(client: Any) -> None:

@@ -81,7 +81,7 @@ class World:
 
 @pytest.fixture(scope="module")
 def enforcing():
-    with Cluster(credentials=(KEY, SECRET)) as cluster:
+    with Cluster(credentials=(KEY, SECRET), lazy_partitions=False) as cluster:
         yield cluster
 
 

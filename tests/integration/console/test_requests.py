@@ -38,7 +38,7 @@ TOOLS = {
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster() as started:
+    with Cluster(lazy_partitions=False) as started:
         yield started
 
 

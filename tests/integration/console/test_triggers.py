@@ -20,7 +20,7 @@ from trizone.dynamo.errors import ApiError
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster() as started:
+    with Cluster(lazy_partitions=False) as started:
         yield started
 
 

@@ -64,7 +64,7 @@ def order(customer, day, **more):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         yield cluster
 
 

@@ -19,7 +19,7 @@ MOVE = {"update": "thing", "set": ["a"]}
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster() as running:
+    with Cluster(lazy_partitions=False) as running:
         yield running
 
 

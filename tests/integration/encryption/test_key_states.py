@@ -35,7 +35,7 @@ OTHER = "eu-west-1"
 
 @pytest.fixture
 def cluster(key_file):
-    with Cluster(encrypt=key_file, settings=QUICK) as running:
+    with Cluster(encrypt=key_file, settings=QUICK, lazy_partitions=False) as running:
         yield running
 
 

@@ -8,7 +8,7 @@ from trizone import Cluster
 
 @pytest.fixture(scope="module")
 def trizone_cluster():
-    with Cluster(credentials=KEYS) as cluster:
+    with Cluster(credentials=KEYS, lazy_partitions=False) as cluster:
         yield cluster
 
 

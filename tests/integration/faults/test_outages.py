@@ -25,7 +25,7 @@ EUROPE = "eu-west-1"
 
 @pytest.fixture
 def cluster():
-    with Cluster(settings={"retry_seconds": 0.3}) as cluster:
+    with Cluster(settings={"retry_seconds": 0.3}, lazy_partitions=False) as cluster:
         yield cluster
 
 

@@ -24,7 +24,7 @@ MISTAKES = {
 
 @pytest.fixture
 def trizone_cluster():
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         yield cluster
 
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from tests.integration.launcher.calls import connect, create_table, found, put
-from tests.support.launching import Up, eventually, finished, is_alive, pids_of, running, status_of
+from tests.support.launching import Up, called, eventually, finished, is_alive, pids_of, running, status_of
 
 
 @pytest.fixture(scope="module")
@@ -70,7 +70,7 @@ def _led(partitions: list[dict[str, Any]]) -> list[dict[str, Any]]:
 
 
 def test_status_for_people(client: Any, data: Path) -> None:  # noqa: ARG001 (there is a table)
-    shown = finished("status", "--data", str(data))
+    shown = called("status", "--data", str(data))
     assert shown.returncode == 0
     assert all(text in shown.stdout for text in ("us-east-1a-1", "router-2", "things"))
 
@@ -148,7 +148,7 @@ def test_data_survives_a_killed_launcher_and_no_child_survives_a_kill_or_a_stop(
         pids = pids_of(data)
         assert up.stop(signal.SIGINT) == 0
     assert not [pid for pid in pids.values() if is_alive(pid)]
-    assert finished("status", "--data", str(data)).returncode == 1
+    assert called("status", "--data", str(data)).returncode == 1
 
 
 @pytest.mark.slow

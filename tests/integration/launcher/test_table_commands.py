@@ -19,7 +19,7 @@ ORDERS = TableSpec(KeySchema(("id",)), {"id": "S", "day": "N"}, "orders", global
 
 @pytest.fixture
 def cluster():
-    with Cluster() as started:
+    with Cluster(lazy_partitions=False) as started:
         yield started
 
 

@@ -18,7 +18,7 @@ import pytest
 
 from tests.integration.launcher.calls import create_table, found, put
 from tests.support.certificates import Authority
-from tests.support.launching import READY, Up, eventually, finished, running, status_of, trizone_command
+from tests.support.launching import READY, Up, called, eventually, running, status_of, trizone_command
 from tests.support.throttled import create, item, units
 from trizone.__main__ import main
 from trizone.client.cluster_client import ClusterClient
@@ -75,7 +75,7 @@ def test_it_serves_and_is_shown(client: Any, data: Path) -> None:
     assert _serves(client, "with certificates")
     partitions = status_of(data)["partitions"]
     assert {replica["role"] for partition in partitions for replica in partition["replicas"]} == {"leader", "follower"}
-    listed = finished("user", "list", "--data", str(data))
+    listed = called("user", "list", "--data", str(data))
     assert listed.returncode == 0, listed.stderr
 
 

@@ -27,7 +27,7 @@ def empty_environment(monkeypatch, tmp_path):
 
 @pytest.fixture(scope="module")
 def two_clusters():
-    with Cluster() as source, Cluster() as destination:
+    with Cluster(lazy_partitions=False) as source, Cluster(lazy_partitions=False) as destination:
         yield source, destination
 
 

@@ -39,7 +39,7 @@ def own_surroundings(monkeypatch, tmp_path):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         yield cluster
 
 

@@ -28,7 +28,7 @@ pytestmark = pytest.mark.usefixtures("empty_environment")
 
 @pytest.fixture
 def cluster():
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         yield cluster
 
 

@@ -13,7 +13,7 @@ import boto3
 import pytest
 
 from tests.integration.regions.calls import add, create, get, is_joined, replicas
-from tests.support.launching import Up, eventually, finished
+from tests.support.launching import Up, called, eventually, finished
 from tests.support.launching import running as running_up
 
 EAST, WEST = "us-east-1", "eu-west-1"
@@ -113,12 +113,12 @@ def test_three_distant_regions_share_a_strongly_consistent_table(tmp_path: Path)
     ],
 )
 def test_invalid_options_get_one_sentence(tmp_path: Path, arguments: tuple[str, ...], sentence: str) -> None:
-    ended = finished("up", *arguments, "--port", "0", "--data", str(tmp_path / "data"))
+    ended = called("up", *arguments, "--port", "0", "--data", str(tmp_path / "data"))
     assert ended.returncode == 2
     assert ended.stderr == sentence
 
 
 def test_status_without_regions_says_so(tmp_path: Path) -> None:
-    ended = finished("regions", "status", "--data", str(tmp_path))
+    ended = called("regions", "status", "--data", str(tmp_path))
     assert ended.returncode == 2
     assert ended.stderr == f"There are no regions in {tmp_path}; name their folder with --data.\n"

@@ -1,7 +1,6 @@
 """Lazy partitions: what they save, and that clients, faults and operators cannot tell them from others."""
 
 import asyncio
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
@@ -9,6 +8,7 @@ from threading import Event
 
 import pytest
 
+from tests.support.launching import eventually
 from trizone import Cluster
 from trizone.autoadmin.catalog import lazy_partitions
 from trizone.client.router_client import RouterClient
@@ -27,7 +27,7 @@ STREAM = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "KEYS
 @pytest.fixture
 def cluster(monkeypatch):
     monkeypatch.setattr(reader_loop, "TICK_INTERVAL_S", 600)  # a tick would feed the indexes that nobody reads
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=True) as cluster:
         yield cluster
 
 
@@ -70,13 +70,6 @@ def ids(client, name="orders", **options):
 
 def open_replicas(cluster):
     return cluster._on_loop(lambda: sum(len(node.replicas.open) for node in cluster._services.running_nodes))
-
-
-def eventually(condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
 
 
 def test_only_the_partitions_that_requests_reach_have_a_replica(cluster, client):

@@ -43,7 +43,8 @@ def archive(tmp_path_factory):
 @pytest.fixture(scope="module")
 def cluster(server, archive):
     with Cluster(
-        settings={"lambda_endpoint": server.url, "ttl_sweep_interval": 0.2, "archive": archive.as_uri()}
+        settings={"lambda_endpoint": server.url, "ttl_sweep_interval": 0.2, "archive": archive.as_uri()},
+        lazy_partitions=False,
     ) as it:
         yield it
 

@@ -20,7 +20,7 @@ ITEMS = [item("a", 1, 2, tenant="t"), item("b", 3, 4), item("c", tenant="t")]
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster() as running:
+    with Cluster(lazy_partitions=False) as running:
         yield running
 
 

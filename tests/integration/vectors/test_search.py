@@ -23,7 +23,7 @@ WAITING = {"index_wait_seconds": 30}
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(settings=WAITING) as running:
+    with Cluster(settings=WAITING, lazy_partitions=False) as running:
         yield running
 
 

@@ -23,7 +23,7 @@ DETAILED = {"ReturnConsumedCapacity": "INDEXES"}
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         yield cluster
 
 
