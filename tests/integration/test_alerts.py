@@ -43,6 +43,7 @@ def run_only(alerts, folder):
     return run(folder / "tests.json")
 
 
+@pytest.mark.extended
 @needs_promtool
 @pytest.mark.parametrize("group", GROUPS, ids=itemgetter("name"))
 def test_each_alert_fires_and_stays_silent(group, tmp_path):

@@ -9,6 +9,8 @@ import pytest
 from examples import ecommerce, stream_aggregate, two_regions
 from tests.integration.regions.linked import Regions, until
 
+pytestmark = pytest.mark.extended
+
 
 def test_ecommerce(trizone: str, capsys: pytest.CaptureFixture[str]) -> None:
     ecommerce.run(trizone)

@@ -90,6 +90,7 @@ def check_users_project(python, folder, *tests):
     assert f"{len(tests)} passed" in output
 
 
+@pytest.mark.extended
 def test_the_wheel_has_every_file_and_serves_a_table(tmp_path):
     python = environment(tmp_path / "environment")
     wheel = build("wheel", copy_sources(tmp_path / "source", links=False))
@@ -142,6 +143,7 @@ def test_every_python_gets_wheels_of_all_that_make_up_needs(version):
     assert "grpcio==" in run(*UV, "pip", "compile", *wanted, *options, cwd=ROOT)
 
 
+@pytest.mark.extended
 def test_a_program_beside_a_checkout_named_trizone_finds_the_package(tmp_path):
     (tmp_path / "trizone").symlink_to(ROOT)
     (tmp_path / "program.py").write_text("import trizone\nfrom trizone import Cluster\nprint(trizone.__file__)\n")

@@ -133,6 +133,7 @@ def _is_at_rest(world: World) -> bool:
     return held == 3 * len(world.truths)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", tiered(range(5), slow=range(SEEDS)))
 def test_a_life_of_deaths_wipes_and_drains_ends_well(seed: int) -> None:
     life(seed)

@@ -10,7 +10,7 @@ from trizone.__main__ import main
 
 RELEASE = Path(__file__).with_name("288832b")
 
-pytestmark = pytest.mark.timeout(900)  # longer than the checks' own deadlines, which give better messages
+pytestmark = [pytest.mark.extended, pytest.mark.timeout(900)]
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,8 @@ import pytest
 from tests.simulation.scenarios.storm import Features, Plan, run_storm
 from tests.support.tiers import tiered
 
+pytestmark = pytest.mark.extended
+
 SEEDS = tiered([201], slow=[202])
 PLAN = Plan(seconds=20, pause=(0.1, 1.0), features=Features(indexed=True))
 

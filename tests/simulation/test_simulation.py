@@ -13,6 +13,7 @@ SEEDS = tiered([STORM_FAILED[-1], *fresh_seeds(1)], slow=STORM_FAILED[-5:], soak
 SHORT = Plan(seconds=10, pause=(0.1, 0.8))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", SEEDS)
 def test_nothing_promised_is_broken(seed: int) -> None:
     outcome = run_storm(seed, for_seed(Plan(), seed))
@@ -21,6 +22,7 @@ def test_nothing_promised_is_broken(seed: int) -> None:
     assert outcome.tally.answered >= 50
 
 
+@pytest.mark.extended
 def test_a_trace_depends_only_on_its_seed() -> None:
     def trace(seed, plan):
         return run_storm(seed, plan).trace.text()

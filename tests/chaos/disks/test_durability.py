@@ -18,6 +18,8 @@ from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.system_calls import SystemCall, Tracer, flushed_at, sent_at
 
+pytestmark = pytest.mark.extended
+
 FROZEN_S = 3.0
 """For so long no put may be acknowledged while no follower can store it."""
 MISSED_ROUNDS, MISSED_PUTS = 2, 10

@@ -20,6 +20,8 @@ from tests.chaos.harness.real_cluster import PartitionView, RealCluster, running
 from tests.support.launching import status_of
 from trizone.local.data_directory import DataDirectory
 
+pytestmark = pytest.mark.extended
+
 HANDED_OVER_S = 8.0
 """A stall lasts longer than this: whoever answers before it is over is not the one that stalls."""
 

@@ -23,6 +23,8 @@ from botocore.exceptions import ClientError
 from tests.support.launching import Up, called, eventually, finished, pids_of, running
 from tests.support.signing import signed
 
+pytestmark = pytest.mark.extended
+
 IDLE_CONNECTIONS = 5_000
 RSS_MAX = 300 << 20
 REQUEST_SECONDS = 2

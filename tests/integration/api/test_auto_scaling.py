@@ -217,6 +217,7 @@ def test_wrong_requests(east, scaling, table):
     refused("not scalable", register, **target(table, "Read"), **BOUNDS)
 
 
+@pytest.mark.extended
 def test_regions_share_write_targets_and_keep_their_own_read_units(regions, east, table):
     def update(minimum):
         return {

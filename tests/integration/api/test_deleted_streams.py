@@ -7,6 +7,8 @@ from tests.integration.backups.calls import active
 from tests.support.launching import eventually
 from trizone import Cluster
 
+pytestmark = pytest.mark.extended
+
 NOT_FOUND = "ResourceNotFoundException"
 
 

@@ -158,6 +158,7 @@ def test_records_have_both_images_and_binary_values_in_base64_twice(table):
     assert "NewImage" not in removed["dynamodb"]
 
 
+@pytest.mark.extended
 def test_a_record_that_is_too_large_or_invalid_is_given_up_alone(table, monkeypatch):
     monkeypatch.setattr(KINESIS, "is_invalid", lambda record: record["dynamodb"]["Keys"]["id"]["S"] == "invalid")
     table.call("enable")

@@ -57,6 +57,7 @@ def test_a_condition_is_evaluated_each_time(client, table):
         assert refusal(client.put_item, **request).startswith("ConditionalCheckFailed")
 
 
+@pytest.mark.extended
 def test_a_backup_is_restored_again_and_deleted_once(client, table):
     put(client, table, k=1)
     request = {"BackupArn": (arn := back_up(client, table)), "TargetTableName": "restored"}

@@ -11,6 +11,8 @@ import pytest
 
 import trizone
 
+pytestmark = pytest.mark.extended
+
 TABLE = {
     "TableName": "events",
     "AttributeDefinitions": [{"AttributeName": name, "AttributeType": "N"} for name in ("pk", "sk", "kind")],

@@ -73,6 +73,7 @@ def test_an_index_and_the_ledger_split_too(cluster):
     assert eventually(lambda: client.scan(TableName=name, IndexName="by_s")["Count"] == 11)
 
 
+@pytest.mark.extended
 def test_warm_throughput_is_updating_until_its_partitions_exist(cluster, trizone):
     client = cluster.client()
     name = filled(client)

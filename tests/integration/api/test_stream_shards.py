@@ -14,6 +14,8 @@ from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.feeds.shard_rollover import ShardRollover
 from trizone.storagenode.feeds.stream_trimming import StreamTrimming
 
+pytestmark = pytest.mark.extended
+
 PARTITIONS = 3
 DAY = 86_400
 

@@ -6,8 +6,12 @@ import asyncio
 from itertools import count
 from pathlib import Path
 
+import pytest
+
 from examples import stream_aggregate
 from trizone.launcher.services import Services
+
+pytestmark = pytest.mark.extended
 
 LEADER_CHANGES_MIN = 3
 

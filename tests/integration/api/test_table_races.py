@@ -13,6 +13,8 @@ from botocore.exceptions import ClientError
 from trizone import Cluster
 from trizone.cluster.clients.changes import CatalogChanges
 
+pytestmark = pytest.mark.extended
+
 NAME = {"TableName": "orders"}
 ARN = {"ResourceArn": "arn:aws:dynamodb:us-east-1:000000000000:table/orders"}
 KEY = {"id": {"S": "a"}}

@@ -20,6 +20,8 @@ from trizone.cluster.net.transport import Stream, TransportError
 from trizone.cluster.settings import AutoAdminSettings, format_settings
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 
+pytestmark = pytest.mark.extended
+
 READY_SECONDS = 20.0
 
 

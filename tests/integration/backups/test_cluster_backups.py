@@ -14,6 +14,8 @@ from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.support.launching import eventually, is_alive, pids_of, running
 from trizone.__main__ import main
 
+pytestmark = pytest.mark.extended
+
 TAGS = [{"Key": "team", "Value": "shop"}]
 STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"}
 

@@ -15,6 +15,8 @@ from tests.support.launching import eventually, running
 from trizone.console.model import forms
 from trizone.faults import Faults
 
+pytestmark = pytest.mark.extended
+
 LIVE = "/_nicegui_ws/socket.io/?EIO=4&transport="
 UPGRADE = {
     "Connection": "Upgrade",

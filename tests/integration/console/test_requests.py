@@ -149,6 +149,7 @@ def active(session, name):
     return session.details(name).definition
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     "tool", ["boto3", *(pytest.param(name, marks=pytest.mark.slow) for name in ("AWS CLI", "JavaScript"))]

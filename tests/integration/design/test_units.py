@@ -11,6 +11,8 @@ from trizone import Cluster
 from trizone.design import writes
 from trizone.design.cluster_runs import checked_usage, client_of, create_tables
 
+pytestmark = pytest.mark.extended
+
 KB = 1_024
 SEEDS = tiered([0, 3, 21, 83], slow=range(12), soak=range(200))
 PUT, GET = {"put": "thing"}, {"read": "thing", "given": "id"}

@@ -23,6 +23,8 @@ from tests.support.samples.stacks import TTL, table, template
 from trizone import Cluster
 from trizone.router.catalog import RouterCatalog
 
+pytestmark = pytest.mark.extended
+
 STREAM = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}}
 
 

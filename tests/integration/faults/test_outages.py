@@ -9,6 +9,8 @@ from trizone import Cluster
 from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.state.stale_reads import RowHistory
 
+pytestmark = pytest.mark.extended
+
 OUTAGES = {
     "kill": lambda faults, zone: faults.kill(f"{zone}-1"),
     "freeze": lambda faults, zone: faults.freeze(f"{zone}-1"),

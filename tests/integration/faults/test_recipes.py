@@ -8,6 +8,8 @@ import pytest
 
 from trizone import Cluster
 
+pytestmark = pytest.mark.extended
+
 PAGE = Path(__file__).parents[3] / "docs/using/failure-recipes.md"
 PREAMBLE, *BLOCKS = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
 RECIPES = {re.match(r"def (\w+)", block)[1]: block for block in BLOCKS}

@@ -215,6 +215,7 @@ def test_an_expired_iterator_stays_expired_and_a_new_one_works(faults, trizone_c
     assert streams.get_records(ShardIterator=iterator())["Records"] == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kind", ["stale-reads", "stale-index"])
 def test_a_single_read_misses_writes_within_the_lag(faults, no_retries, kind):
     table = create_table(no_retries, GlobalSecondaryIndexes=INDEXES)

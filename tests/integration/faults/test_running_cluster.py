@@ -18,6 +18,8 @@ from trizone.client import connect
 from trizone.faults import FaultError, Faults
 from trizone.local.data_directory import DataDirectory
 
+pytestmark = pytest.mark.extended
+
 ADMIN, USER = ("TRIZEXAMPLEEXAMPLE01", "the admin's secret"), ("TRIZEXAMPLEEXAMPLE02", "the user's secret")
 NODE = "us-east-1a-1"
 SMALL = ("--port", "0", "--set", "log_segment_bytes=1048576")

@@ -35,6 +35,7 @@ def earlier():
     return []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("ending", ["running", "stopped", "running again"])
 def test_nothing_is_left_from_the_test_before(trizone_cluster, trizone_client, earlier, ending):
     streams = trizone_cluster.client("dynamodbstreams")

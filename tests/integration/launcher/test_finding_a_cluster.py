@@ -12,6 +12,8 @@ from trizone.launcher.regions import region_ports
 from trizone.local import discovery
 from trizone.local.discovery import RunningCluster, running_clusters
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(autouse=True)
 def empty_folder(tmp_path, monkeypatch):

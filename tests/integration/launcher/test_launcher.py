@@ -14,6 +14,8 @@ import pytest
 from tests.integration.launcher.calls import connect, create_table, found, put
 from tests.support.launching import Up, called, eventually, finished, is_alive, pids_of, running, status_of
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def data(tmp_path_factory: pytest.TempPathFactory) -> Path:

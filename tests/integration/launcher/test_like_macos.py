@@ -15,6 +15,8 @@ import pytest
 from tests.support import like_macos
 from tests.support.launching import eventually, finished, is_alive, pids_of, running
 
+pytestmark = pytest.mark.extended
+
 NODE = "us-east-1a-1"
 TABLE = {
     "TableName": "orders",

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.extended
+
 UNIT = Path(__file__).parents[3] / "deploy" / "systemd" / "trizone@.service"
 MISSING = "192.0.2.1:7000"  # reserved for documentation; binding to it fails locally and sends nothing
 ADMIN = 'auto_admins = ["{admin}"]\n'

@@ -18,6 +18,8 @@ from trizone.client.target import SettingsFiles, parse_endpoint
 from trizone.cluster.clients.commands import DetachTable, ManageNodes, Throttling
 from trizone.errors import AccessError, RefusedError, SetupError, UnreachableError
 
+pytestmark = pytest.mark.extended
+
 WAYS = ("data", "port", "endpoint", "config", "config of a node", "remote")
 USERS = """
 [users.root]

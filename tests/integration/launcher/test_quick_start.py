@@ -11,6 +11,8 @@ import pytest
 import trizone
 from tests.support.sources import ROOT
 
+pytestmark = pytest.mark.extended
+
 HEAVY = (
     *("amazon", "cryptography", "grpc", "lark", "nicegui", "obstore", "prometheus_client", "yaml"),
     *("trizone.cli", "trizone.formats.reader", "trizone.launcher.composition", "trizone.replicator"),

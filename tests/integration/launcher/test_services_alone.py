@@ -16,6 +16,8 @@ from trizone.cluster.security.access import ROLES
 from trizone.launcher.readiness import http_get
 from trizone.local.ports import choose
 
+pytestmark = pytest.mark.extended
+
 SERVICES = ("router", "storagenode", "autoadmin", "replicator")
 COMPLETE = {
     "TRIZONE_CLUSTER_ID": "a-cluster",

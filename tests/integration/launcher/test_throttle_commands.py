@@ -15,6 +15,8 @@ from trizone.__main__ import main
 from trizone.autoadmin.metrics import AutoAdminMetrics
 from trizone.storagenode.replica_metrics import table_metrics
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def trizone(capsys):

@@ -28,6 +28,8 @@ from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import TransportError
 from trizone.local.data_directory import DataDirectory
 
+pytestmark = pytest.mark.extended
+
 CALLS = ("Node/Status", "Node/Catalog", "Peer/Snapshot", "Admin/CreateTable", "Admin/Status", "No/Such")
 STREAMS = ("Storage/Requests", "Peer/Replicate", "Node/Session", "Admin/Watch", "Member/Step")
 

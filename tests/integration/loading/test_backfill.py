@@ -66,6 +66,7 @@ def backfill(cluster, monkeypatch):
     return run
 
 
+@pytest.mark.extended
 def test_the_examples_of_the_docs(cluster, client, capsys):
     client.create_table(**new_table("shop", "PK:S", "SK:S"))
     table, text = cluster.resource().Table("shop"), page("docs/using/backfill.md")
@@ -184,6 +185,7 @@ def test_a_function_that_would_convert_twice_writes_nothing(cluster, client, cap
     assert (set(numbers_in(client, table, "version").values()), files()) == ({0}, [])
 
 
+@pytest.mark.extended
 def test_failed_items_survive_a_resume_and_a_hopeless_run_stops(client, backfill, capsys):
     def fail(_):
         raise ValueError("\x1b[2J")
@@ -239,6 +241,7 @@ def test_a_session_token_stays_away_from_a_local_endpoint(cluster, client, monke
     assert sent & {"x-amz-date", "x-amz-security-token"} == {"x-amz-date"}
 
 
+@pytest.mark.extended
 def test_a_stopped_run_resumes_only_as_it_was(cluster, client, capsys):
     table = priced_table(client, 40)
     checkpoint, same = Path(f"{table}.backfill.json"), words(cluster, table)

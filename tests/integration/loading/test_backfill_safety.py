@@ -21,6 +21,8 @@ from trizone.backfill import described_table, run, undo_file
 from trizone.backfill.paced_table import PacedTable
 from trizone.client.endpoint_client import EndpointClient
 
+pytestmark = pytest.mark.extended
+
 UNDO = ("--undo-file", "undo.jsonl")
 
 

@@ -74,6 +74,7 @@ def copy(source, cluster, *options):
     return main(["table", "copy", "--from", source, "--endpoint", cluster.endpoint, *options])
 
 
+@pytest.mark.extended
 def test_a_copy_is_equal_and_a_second_one_needs_append(cluster, capsys):
     with Cluster() as other:
         original, client = other.client(), cluster.client()

@@ -15,6 +15,8 @@ from tests.integration.loading.copy_sides import INDEXED, Refusal, on_calls, ord
 from tests.support.launching import eventually
 from trizone.local.checkpoint_file import CheckpointFile
 
+pytestmark = pytest.mark.extended
+
 OUTAGE, DENIED = Refusal("InternalServerError", 500), Refusal("AccessDeniedException")
 
 

@@ -22,6 +22,8 @@ from trizone.faults import Faults
 from trizone.loading import worker
 from trizone.loading.options import ImportOptions
 
+pytestmark = pytest.mark.extended
+
 ADMIN, READER, SECRET = "TRIZEXAMPLEEXAMPLE01", "TRIZEXAMPLEEXAMPLE02", "a-secret-for-this-test"
 READS = {"Effect": "Allow", "Action": ["dynamodb:Describe*", "dynamodb:Scan"], "Resource": "*"}
 USERS = f"""

@@ -51,6 +51,7 @@ def test_the_replica_has_its_own_arn_and_stream(east: Any, west: Any) -> None:
     assert here["GlobalTableVersion"] == there["GlobalTableVersion"] == "2019.11.21"
 
 
+@pytest.mark.extended
 def test_a_full_table_is_copied_while_writes_go_on(east: Any, west: Any) -> None:
     name = create(east)
     for first in range(0, 300, 25):
@@ -68,6 +69,7 @@ def test_a_full_table_is_copied_while_writes_go_on(east: Any, west: Any) -> None
     assert west.describe_table(TableName=name)["Table"]["ItemCount"] == 300
 
 
+@pytest.mark.extended
 def test_concurrent_writes_end_alike_with_the_last_one(east: Any, west: Any) -> None:
     name = global_table(east, west)
     for n in range(8):
@@ -161,6 +163,7 @@ def removed(regions: Regions, region: str, name: str) -> list[Any]:
     return [record for record in records(regions, region, name) if record["eventName"] == "REMOVE"]
 
 
+@pytest.mark.extended
 def test_global_indexes_are_made_everywhere_and_fed_by_all_writes(east: Any, west: Any) -> None:
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "a"}, "g": {"S": "x"}})
@@ -199,6 +202,7 @@ def by_g(client: Any, name: str, value: str) -> set[str]:
     return {item["pk"]["S"] for item in found["Items"]}
 
 
+@pytest.mark.extended
 def test_the_calls_of_2017(east: Any, west: Any) -> None:
     stream = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
     name = create(east, StreamSpecification=stream)
@@ -241,6 +245,7 @@ def is_known_2017(client: Any, name: str) -> bool:
     return name in [table["GlobalTableName"] for table in tables]
 
 
+@pytest.mark.extended
 def test_invalid_replica_updates_are_refused(east: Any, west: Any) -> None:
     name = create(east, StreamSpecification={"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"})
 

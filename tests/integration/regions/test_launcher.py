@@ -16,6 +16,8 @@ from tests.integration.regions.calls import add, create, get, is_joined, replica
 from tests.support.launching import Up, called, eventually, finished
 from tests.support.launching import running as running_up
 
+pytestmark = pytest.mark.extended
+
 EAST, WEST = "us-east-1", "eu-west-1"
 NAMES = f"{EAST},{WEST}"
 

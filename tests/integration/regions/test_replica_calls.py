@@ -14,6 +14,8 @@ from trizone.dynamo.table import ReplicaRequest
 from trizone.replicator.shared_settings import with_request_served
 from trizone.router.replica_calls import describe_replica, invoke_in_replica
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def regions(tmp_path_factory):

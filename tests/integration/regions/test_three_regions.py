@@ -10,6 +10,8 @@ import pytest
 from tests.integration.regions.calls import add, create, replicas, scan
 from tests.integration.regions.linked import Regions, until
 
+pytestmark = pytest.mark.extended
+
 EAST, WEST, SOUTH = NAMES = ("us-east-1", "eu-west-1", "sa-east-1")
 
 

@@ -8,6 +8,8 @@ import pytest
 from tests.support.launching import finished
 from tests.support.suites.running import PYTEST, run_suite
 
+pytestmark = pytest.mark.extended
+
 PROBE = """
 import os, sys, unittest, urllib.request
 def show(endpoint=None):

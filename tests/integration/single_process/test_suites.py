@@ -68,6 +68,7 @@ def test_a_suite_for_moto_runs_unchanged(tmp_path):
     assert "in a test run, which has ended" in output
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "words",
     [
@@ -84,6 +85,7 @@ def test_the_report_has_the_count_unhit_faults_and_a_failures_requests(tmp_path,
     assert re.search('Last requests to Trizone.*\n.*CreateTable.*\neu-west-2 Scan .*"absent".*ResourceNotFound', output)
 
 
+@pytest.mark.extended
 def test_the_plugin_does_nothing_until_the_ini_file_asks(tmp_path):
     (tmp_path / "test_it.py").write_text(UNTOUCHED)
     assert re.fullmatch(r".*\n1 passed.*\n", output := run_suite(tmp_path, *PYTEST)), output

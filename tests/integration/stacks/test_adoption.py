@@ -23,6 +23,8 @@ from trizone.cli.stacks.actions import source_of
 from trizone.cli.stacks.commands import template_words
 from trizone.router.stacks.deployment import StackDeployment
 
+pytestmark = pytest.mark.extended
+
 ADOPT = {"ImportExistingResources": True}
 SUFFIX = "-Orders-0123456789AB"
 

@@ -24,6 +24,8 @@ from trizone.router.stacks import calls, store
 from trizone.router.stacks.calls import StackCalls
 from trizone.router.stacks.store import StackStore
 
+pytestmark = pytest.mark.extended
+
 
 def update_without_rollback(stack, refuse, body, **members):
     refuse("UpdateTimeToLive")

@@ -25,6 +25,8 @@ from trizone.client.target import parse_endpoint
 from trizone.router.triggers import invoke
 from trizone.router.triggers import mapping_options as options
 
+pytestmark = pytest.mark.extended
+
 STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
 ONLY_KEPT = {"Filters": [{"Pattern": '{"dynamodb": {"Keys": {"sk": {"S": [{"prefix": "kept"}]}}}}'}]}
 

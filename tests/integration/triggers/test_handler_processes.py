@@ -21,6 +21,8 @@ from trizone.errors import SetupError
 from trizone.handlers.attachment import function_name_for
 from trizone.handlers.definition import find_handler
 
+pytestmark = pytest.mark.extended
+
 
 async def test_python_without_awslambdaric(tmp_path):
     (tmp_path / "awslambdaric.py").write_text("raise ImportError")

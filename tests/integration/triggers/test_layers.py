@@ -27,6 +27,8 @@ from trizone.handlers.definition import Handler, find_handler
 from trizone.handlers.failure import posted_error
 from trizone.handlers.layers import Layer, open_layer
 
+pytestmark = pytest.mark.extended
+
 
 def layers_of(folder, *contents):
     for number, files in enumerate(contents):

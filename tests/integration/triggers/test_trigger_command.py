@@ -31,6 +31,8 @@ from trizone.client.mapping_host import HostConnection
 from trizone.client.target import parse_endpoint
 from trizone.cluster.consumer.remote import RemoteHost
 
+pytestmark = pytest.mark.extended
+
 APP = """import os, time
 def handler(event, context):
     for record in event["Records"]:

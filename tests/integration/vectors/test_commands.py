@@ -15,6 +15,8 @@ from tests.support.samples import stacks
 from trizone import Cluster
 from trizone.__main__ import main
 
+pytestmark = pytest.mark.extended
+
 ITEMS = [item("a", 1, 2, tenant="t"), item("b", 3, 4), item("c", tenant="t")]
 
 

@@ -28,6 +28,8 @@ from trizone.__main__ import main
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 
+pytestmark = pytest.mark.extended
+
 OWN = index("own", SearchSchema=[TENANT], Projection={"ProjectionType": "KEYS_ONLY"})
 MISFITS = [item("long", 1, 2, 3), item("text", v="no list")]
 ITEMS = [item("a", 3, 4, tenant="t"), item("b", 1, 2), item("none"), *MISFITS]

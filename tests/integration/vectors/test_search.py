@@ -81,6 +81,7 @@ def test_conditions_select_rows_and_a_projection_their_attributes(client):
         assert [each["Item"] for each in search(client, table, 0, 0, **red, **names)] == [expected]
 
 
+@pytest.mark.extended
 def test_results_larger_than_a_reply_are_the_same_after_splits(cluster, client):
     table, places = new_table(client, index()), random.Random(1).sample(range(100), 24)
     for place in places:

@@ -18,6 +18,8 @@ from tests.integration.vectors.indexes import (
 from trizone import Cluster
 from trizone.storagenode.capacity.gate import CapacityGate
 
+pytestmark = pytest.mark.extended
+
 DETAILED = {"ReturnConsumedCapacity": "INDEXES"}
 
 

@@ -34,6 +34,7 @@ def check(seed: int, size: int, *, trims: bool) -> Membership:
     return members[0].member.replica.membership
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("trims", [False, True])
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", tiered([0], slow=[1]))
@@ -51,6 +52,7 @@ def test_members_come_and_go_often(seed: int, size: int, trims: bool) -> None:
     check(seed, size, trims=trims)
 
 
+@pytest.mark.extended
 def test_same_seed_same_history() -> None:
     """A failure can be repeated from its seed."""
     first, second = storm(98, 3), storm(98, 3)

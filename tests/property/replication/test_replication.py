@@ -30,6 +30,7 @@ def trims(world: World) -> None:
     world.trims = True
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", tiered([200, 201], slow=[202, 203]))
 def test_snapshots(seed: int, size: int) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import orjson
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -66,6 +67,7 @@ def answered(target: bytes, body: bytes) -> HttpResponse:
     return answer
 
 
+@pytest.mark.extended
 @given(st.sampled_from(TARGETS), json_values)
 @examples(400)
 def test_any_json(target: bytes, body: Any) -> None:
@@ -74,6 +76,7 @@ def test_any_json(target: bytes, body: Any) -> None:
     assert isinstance(orjson.loads(answer.body), dict)
 
 
+@pytest.mark.extended
 @given(st.sampled_from(TARGETS), json_objects)
 @examples(800)
 def test_any_members(target: bytes, body: dict[str, Any]) -> None:

@@ -10,6 +10,8 @@ import pytest
 from tests.support.damage.pages import WRONG_UNTIL_SCRUB
 from tests.support.tiers import tiered
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("each", tiered([3], soak=[100]))

@@ -248,6 +248,7 @@ def test_every_flushed_record_comes_back_and_nothing_else(seed: int) -> None:
     use_and_crash(seed, trims=False)
 
 
+@pytest.mark.extended
 @examples(100)
 @given(seeds)
 @example(3164)  # a membership came back whose entry was replaced, as only the checkpoint still knew of it

@@ -201,6 +201,7 @@ def _comparable(changes: list[Change]) -> list[tuple[str, int, list[tuple[Item |
     return [(*place, sorted(images, key=repr)) for place, images in grouped.items()]
 
 
+@pytest.mark.extended
 @examples(40, phases=(Phase.explicit, Phase.reuse, Phase.generate))
 @given(st.integers(0, 1 << 64))
 def test_streams_tell_history(seed: int) -> None:

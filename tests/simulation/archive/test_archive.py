@@ -30,6 +30,8 @@ from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.objects.store import StoreFullError
 from trizone.storagenode.storage import layout
 
+pytestmark = pytest.mark.extended
+
 TABLE = "orders"
 DAY_S = 86_400
 

@@ -25,6 +25,8 @@ from trizone.cluster.objects.store import StoreUnavailableError
 from trizone.router.backups import restore_job
 from trizone.router.jobs import runner
 
+pytestmark = pytest.mark.extended
+
 
 def flipped(data, at=0.5):
     place = int((len(data) - 1) * at)

@@ -22,6 +22,8 @@ from trizone.cluster.archive.catalog_copy import copy_of
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.records import BACKUPS
 
+pytestmark = pytest.mark.extended
+
 FIRST, SECOND = OTHER_KEYS
 run_encrypted = partial(run, encrypted=True)
 

@@ -16,6 +16,8 @@ from trizone.cluster.archive.records import BACKUPS
 from trizone.cluster.objects.store import StoreUnavailableError
 from trizone.router.backups import restore_job
 
+pytestmark = pytest.mark.extended
+
 PINNED = "is still copying from this history"
 
 

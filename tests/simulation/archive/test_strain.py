@@ -28,6 +28,8 @@ from trizone.cluster.objects.store import StoreFullError
 from trizone.dynamo.errors import ApiError
 from trizone.router.backups.other_regions import OtherRegion
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("disk", ["with links", "nearly full", pytest.param("refusing copies", marks=pytest.mark.slow)])
 def test_a_fork_on_a_full_disk_keeps_its_backups(disk):

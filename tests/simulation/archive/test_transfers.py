@@ -15,6 +15,8 @@ from tests.support.tiers import tiered
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.router.jobs.runner import TAKEOVER_S
 
+pytestmark = pytest.mark.extended
+
 COUNT = 400
 TABLE = {
     "TableName": "songs",

@@ -20,6 +20,8 @@ from trizone.autoadmin.consensus.state import MemoryState
 from trizone.cluster.catalog.scaling_activities import ACTIVITIES
 from trizone.cluster.wire import members_pb2
 
+pytestmark = pytest.mark.extended
+
 
 def run(story: Callable[[AutoAdmins], Coroutine[Any, Any, None]], seed: int = 1) -> str:
     """Run a story; everything that happened."""

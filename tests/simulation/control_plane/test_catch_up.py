@@ -9,6 +9,8 @@ from tests.simulation.harness.snapshot_cluster import run
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.storagenode.catch_up import waiting_for
 
+pytestmark = pytest.mark.extended
+
 
 def synced(member):
     return member.node is not None and bool(member.node.address) and not waiting_for(member.node)

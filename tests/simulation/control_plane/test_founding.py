@@ -28,6 +28,8 @@ from trizone.storagenode.replicas import registry
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.young_stores import YOUNG_SECONDS
 
+pytestmark = pytest.mark.extended
+
 SEEDS = tiered([1], soak=range(2, 11))
 
 

@@ -11,6 +11,8 @@ from tests.simulation.harness.snapshot_cluster import run
 from tests.simulation.scenarios.scenario import started
 from tests.support.simulated.virtual_loop import run_virtual
 
+pytestmark = pytest.mark.extended
+
 
 async def freeze(members, seconds):
     """Stop these processes together, as a paused machine does."""

@@ -15,6 +15,8 @@ from tests.simulation.scenarios.scenario import started
 from tests.support.tiers import tiered
 from trizone.cluster.catalog.jobs import JOBS
 
+pytestmark = pytest.mark.extended
+
 KEYS = {
     "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
     "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],

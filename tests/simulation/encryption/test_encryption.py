@@ -14,6 +14,7 @@ from tests.simulation.scenarios.encryption import run_encryption
 from tests.support.tiers import tiered
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("story", STORIES)
 def test_story(story):
     tell(story)

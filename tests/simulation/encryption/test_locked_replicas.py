@@ -31,6 +31,8 @@ from trizone.storagenode.splits.release import Release
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.storage import layout
 
+pytestmark = pytest.mark.extended
+
 
 def deferred_rows(hosted):
     return list(hosted.store.rows(layout.DEFERRED, layout.prefix_end(layout.DEFERRED)))

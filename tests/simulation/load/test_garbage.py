@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.scenarios.scenario import make_table, started
@@ -47,6 +49,7 @@ REQUESTS = [
 ]
 
 
+@pytest.mark.extended
 def test_answered_and_refused_requests_leave_no_cycles():
     async def main():
         cluster, left = SimulatedCluster(1, None, routers=1), []

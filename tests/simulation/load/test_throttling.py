@@ -13,6 +13,8 @@ from tests.support.endpoint import new_table
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.router.http.messages import HttpRequest
 
+pytestmark = pytest.mark.extended
+
 
 class Orders:
     def __init__(self, cluster):

@@ -9,6 +9,8 @@ from tests.simulation.harness.region_cluster import RegionCluster
 from trizone.replicator.membership import REMOVAL_TIMEOUT_S
 from trizone.replicator.tombstones import REDELIVERY_DELAY_S
 
+pytestmark = pytest.mark.extended
+
 
 def test_replicas_come_and_go_whichever_auto_admin_leads() -> None:
     async def story(regions: LinkedRegions) -> None:

@@ -14,6 +14,8 @@ from trizone.replicator.strong.host import SIZE_CHECK_INTERVAL_S
 from trizone.replicator.strong.journal import HELD_BACK_TIMEOUT_S
 from trizone.replicator.strong.voter import JournalVoter
 
+pytestmark = pytest.mark.extended
+
 REGIONS = (EAST, WEST, SOUTH)
 
 

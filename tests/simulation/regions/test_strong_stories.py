@@ -14,6 +14,8 @@ from trizone.replicator.strong import journal
 from trizone.replicator.strong.applier import JournalApplier
 from trizone.replicator.strong.store import JournalStore
 
+pytestmark = pytest.mark.extended
+
 STRONG = {
     "TableName": TABLE,
     "MultiRegionConsistency": "STRONG",

@@ -2,6 +2,8 @@
 
 from unittest.mock import patch
 
+import pytest
+
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import run_splitting
@@ -10,6 +12,8 @@ from trizone.client.status_model import partitions
 from trizone.cluster.catalog.convert import update_to_wire
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.storagenode.replica_metrics import table_metrics
+
+pytestmark = pytest.mark.extended
 
 ITEMS = range(20)
 

@@ -18,6 +18,8 @@ from trizone.cluster.requests.call import PartitionSplitError
 from trizone.router.http.messages import HttpRequest
 from trizone.router.request_handler import RequestHandler
 
+pytestmark = pytest.mark.extended
+
 ADDITIONS = [
     ("UpdateItem", ADDS[0]),
     ("ExecuteStatement", STATEMENTS[0]),

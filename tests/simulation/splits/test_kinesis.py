@@ -18,6 +18,8 @@ from trizone.router.triggers.progress_table import PURPOSE
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import layout
 
+pytestmark = pytest.mark.extended
+
 ITEMS = range(12)
 
 

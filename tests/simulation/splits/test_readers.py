@@ -13,6 +13,8 @@ from trizone.storagenode.feeds import backfill, propagation
 from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.state.changes import regional_reads
 
+pytestmark = pytest.mark.extended
+
 ITEMS = range(40)
 SOON_RETIRED = {"stream_retention": 6.0, "log_keep_seconds": 0.5}
 

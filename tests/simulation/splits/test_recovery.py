@@ -17,6 +17,8 @@ from trizone.storagenode.splits.live_copy import LiveCopy
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.row_sums import ALL
 
+pytestmark = pytest.mark.extended
+
 
 def test_writes_go_on_and_the_parents_leader_leads_both_children():
     async def story(made):

@@ -24,6 +24,8 @@ from tests.simulation.workloads.items import TABLE, row_of
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.router.transactions.coordinator import Coordinator
 
+pytestmark = pytest.mark.extended
+
 IF_ONE = {**ADDS[2], "ConditionExpression": "n = :one"}
 SHELF = {**STRONG, "KeyConditionExpression": "k = :k", "ExpressionAttributeValues": {":k": {"S": "shelf"}}}
 

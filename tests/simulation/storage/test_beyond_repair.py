@@ -20,6 +20,8 @@ from trizone.router.transactions.coordinator import finish
 from trizone.storagenode.replicas.health import WHOLE, Damage, HealthState, ReplicaHealth
 from trizone.storagenode.upkeep.repair import RETRY_INTERVAL_MAX_S
 
+pytestmark = pytest.mark.extended
+
 HOPELESS = ReplicaHealth(HealthState.STRANDED, frozenset([Damage.STORE]))
 KEYS = [{"id": {"S": str(number)}} for number in range(8)]
 

@@ -14,6 +14,8 @@ from tests.support.tiers import tiered
 from trizone.storagenode.storage import lmdb_environment
 from trizone.storagenode.upkeep.scrub import Scrub
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize(
     "seed", tiered((0, 1, DAMAGES.index("file: missing")), slow=range(3 * len(DAMAGES)), soak=range(500))

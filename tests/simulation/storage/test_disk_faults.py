@@ -14,6 +14,8 @@ from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
 from trizone.storagenode.log.errors import LogBroken
 from trizone.storagenode.replicas.health import Damage
 
+pytestmark = pytest.mark.extended
+
 BIG: dict[str, Any] = {"log_segment_bytes": 64 << 10, "log_bytes_max": 64 << 20, "snapshot_log_bytes": 64 << 20}
 """A log that keeps all that these tests write."""
 

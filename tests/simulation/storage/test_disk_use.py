@@ -11,6 +11,8 @@ from trizone.cluster.features import Feature
 from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S
 from trizone.storagenode.snapshots.keeper import REST_S
 
+pytestmark = pytest.mark.extended
+
 ROOMY = {"log_bytes_max": 64 << 20}
 AT_REST_S = REST_S + COMPACT_INTERVAL_S + 11
 SNAPSHOTS = "trizone.storagenode.snapshots"

@@ -30,6 +30,8 @@ from trizone.storagenode.replicas import peers
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.storage.stop_files import UNSTEADY_MAX
 
+pytestmark = pytest.mark.extended
+
 MUTANTS = {
     "own count is ignored": (FlushCounts, "loss", "", Case("last frame: body flipped", "own count")),
     "counts stay in memory": (FlushCounts, "save", None, Case(evidence="peer")),

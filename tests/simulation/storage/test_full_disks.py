@@ -24,6 +24,8 @@ from trizone.storagenode.snapshots.installer import RETRY_INTERVAL_S, Installer
 from trizone.storagenode.storage.snapshot_manifest import encode_manifest
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 
+pytestmark = pytest.mark.extended
+
 RESERVE = 128 << 10
 SHORT = "short of disk space"
 KEY = [{"AttributeName": "id", "KeyType": "HASH"}]

@@ -20,6 +20,8 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.upkeep import repair
 
+pytestmark = pytest.mark.extended
+
 ITEMS = 20
 
 

@@ -5,10 +5,14 @@ from __future__ import annotations
 import asyncio
 import errno
 
+import pytest
+
 from tests.simulation.harness.replicas import MANY, follower, replica
 from tests.simulation.harness.snapshot_cluster import run
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.storage import stop_files
+
+pytestmark = pytest.mark.extended
 
 
 async def with_trimmed_logs(world):

@@ -142,6 +142,7 @@ def test_a_replica_whose_snapshot_is_damaged_too_gets_the_leaders() -> None:
     run(3, story, in_memory=True, scrub_interval=INTERVAL)
 
 
+@pytest.mark.extended
 def test_a_replica_is_mended_by_the_leaders_snapshot_while_clients_write() -> None:
     flushed = Flusher.flushed
 

@@ -24,6 +24,8 @@ from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
 
+pytestmark = pytest.mark.extended
+
 KEPT_SECONDS = 4.0
 
 

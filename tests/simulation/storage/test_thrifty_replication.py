@@ -14,6 +14,8 @@ from tests.simulation.scenarios.scenario import make_table, started
 from tests.simulation.workloads.bank import ACCOUNTS, account, table_definition
 from tests.support.simulated.virtual_loop import run_virtual
 
+pytestmark = pytest.mark.extended
+
 DELAY, PUTS = 0.1, 60
 
 

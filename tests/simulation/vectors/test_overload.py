@@ -15,6 +15,8 @@ from tests.simulation.scenarios.scenario import make_table, started
 from tests.support.samples.vectors import numbers
 from tests.support.simulated.virtual_loop import run_virtual
 
+pytestmark = pytest.mark.extended
+
 INDEX = {"IndexName": "near", "VectorAttribute": {"AttributeName": "v"}, "Dimensions": 1, "DistanceFunction": "COSINE"}
 TABLE = {
     "TableName": "points",

@@ -4,6 +4,8 @@ import pytest
 
 from tests.support.samples.designs import PLACE, example, findings, predicted, read, report, shop
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize(
     ("key", "busiest", "is_hot"),

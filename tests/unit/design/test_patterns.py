@@ -4,6 +4,8 @@ import pytest
 
 from tests.support.samples.designs import PLACE, example, findings, read, report, shop
 
+pytestmark = pytest.mark.extended
+
 BY_AMOUNT = read(given="customerId", order_by="amount", consistent=True)
 
 

@@ -94,6 +94,7 @@ def draw_select(random, pk):
     return {"Statement": f"SELECT sk FROM numbers WHERE pk = '{pk}' {where}"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("operation", "draw"), [(query, draw_query), (scan, draw_scan), (execute_statement, draw_select)]
 )
