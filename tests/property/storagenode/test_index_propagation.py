@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from random import Random
-from typing import Any, cast
 
 import pytest
 from hypothesis import Phase, given
 from hypothesis import strategies as st
 
 from tests.property.worlds.indexes import STEPS, TOPOLOGY, World, shrink_limits, split_world
+from tests.support.simulated.virtual_time import in_virtual_time
 from tests.support.tiers import examples, tiered
 from trizone.cluster.catalog.topology import Topology
 
 
 @examples(50, phases=(Phase.explicit, Phase.reuse, Phase.generate))
 @given(st.integers(0, 1 << 64))
-def test_an_index_equals_its_table(seed: int) -> None:
+@in_virtual_time
+async def test_an_index_equals_its_table(seed: int) -> None:
     dice = Random(seed)
     with pytest.MonkeyPatch.context() as patch:
         shrink_limits(patch, dice)
@@ -38,23 +39,25 @@ def test_an_index_equals_its_table_while_both_split(seeds: range, monkeypatch: p
     assert splits >= 3 * len(seeds)
 
 
-def test_change_rows_go_when_the_index_has_them() -> None:
+@in_virtual_time
+async def test_change_rows_go_when_the_index_has_them() -> None:
     world = World(Random(1), indexed=True)
     for _ in range(50):
         world.write()
     world.settle()
     assert world.change_rows() > 40
     for node in world.nodes:
-        node.loop.tick(node.leader)  # type: ignore[arg-type]
+        node.loop.tick(node.leader.hosted)
     world.settle()
     assert world.change_rows() == 0
     for node in world.nodes:
-        position = len(node.leader.log.entries)
-        node.loop.tick(node.leader)  # type: ignore[arg-type]
-        assert len(node.leader.log.entries) == position, "an idle partition writes nothing"
+        position = node.leader.last_position
+        node.loop.tick(node.leader.hosted)
+        assert node.leader.last_position == position, "an idle partition writes nothing"
 
 
-def test_a_new_leader_resumes_once_it_learns_where_the_index_is() -> None:
+@in_virtual_time
+async def test_a_new_leader_resumes_once_it_learns_where_the_index_is() -> None:
     world = World(Random(1), indexed=True)
     world.write()
     node = world.nodes[0]
@@ -62,5 +65,5 @@ def test_a_new_leader_resumes_once_it_learns_where_the_index_is() -> None:
     node.advance()
     assert not list(node.loop._woken)
     node.topology = TOPOLOGY
-    node.loop.wake_led([node.leader])
-    assert list(node.loop._woken) == [cast(Any, node.leader)]
+    node.loop.wake_led([node.leader.hosted])
+    assert list(node.loop._woken) == [node.leader.hosted]

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from tests.property.worlds.indexes import World, shrink_limits, split_world
+from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.feeds import index_feed, propagation
 from trizone.storagenode.feeds.backfill import Backfill
@@ -136,7 +137,8 @@ def test_a_broken_rule_is_noticed(
     assert any(not _holds(seed, monkeypatch) for seed in range(SEEDS)), f"in {SEEDS} runs nothing was noticed"
 
 
-def _holds(seed: int, patch: pytest.MonkeyPatch) -> bool:
+@in_virtual_time
+async def _holds(seed: int, patch: pytest.MonkeyPatch) -> bool:
     dice = Random(seed)
     shrink_limits(patch, dice)
     world = World(dice, indexed=dice.random() < 0.5)

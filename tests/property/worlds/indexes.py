@@ -1,25 +1,24 @@
 """A table of two partitions, an index of two, and a network that delays, doubles and loses what goes between them.
 
-Every partition has a log; whoever leads it applies a beginning of that log to a store of its own, so a leader that was
-deposed goes on with what it knew. Real parts: partitions, stores, feeds and propagation. Replication is a list.
+Each leader is a real hosted replica, for whose followers the world answers. A successor begins with its predecessor's
+entries, while a leader that was deposed goes on with what it knew and commits nothing more.
 Partitions of both may split, and nodes learn of that late.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from copy import copy
 from dataclasses import dataclass
 from functools import partial
 from random import Random
-from types import SimpleNamespace
-from typing import Any, cast
 
 import msgspec
 import pytest
 
+from tests.support.builders.node import LoneNode, commit
 from tests.support.fakes.router import ManualClock
 from tests.support.samples.splits import child_store, seal_entry
+from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, NodePlace, Partition, ReplicaPlace, Topology
 from trizone.cluster.key_range import Split
 from trizone.cluster.requests.call import Call, PartitionSplitError
@@ -29,14 +28,13 @@ from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.indexes import IndexProjection
 from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import row_key, split_hashes
-from trizone.dynamo.table import Index, KeySchema, Table, encode_table
+from trizone.dynamo.table import Index, KeySchema, Table
 from trizone.dynamo.values import Item, dump, load
-from trizone.replication.messages import NORMAL, Entry
+from trizone.replication.messages import Entry
 from trizone.storagenode.feeds import backfill, index_feed, propagation
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.state.changes import slices as change_slices
-from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.decisions import Propose
 from trizone.storagenode.storage import layout
@@ -83,51 +81,45 @@ TOPOLOGY = Topology().with_update(
 )
 
 
-class Log:
-    """A partition's log: entries that are agreed on."""
+@dataclass(frozen=True)
+class History:
+    """A partition's first state, and the entries that follow it."""
 
-    def __init__(self, table: Table) -> None:
-        self.entries: list[Entry] = []
-        self.first_state: Callable[[], MemoryStore] = MemoryStore
-        self.append(commands.encode_schema(encode_table(table)))
+    first_state: Callable[[], MemoryStore] = MemoryStore
+    entries: tuple[Entry, ...] = ()
 
-    def append(self, payload: bytes) -> int:
-        self.entries.append(Entry(1, len(self.entries) + 1, payload, NORMAL))
-        return len(self.entries)
+    def replay(self) -> MemoryStore:
+        """Return a new store that has applied all of it."""
+        store = self.first_state()
+        if self.entries:
+            PartitionMachine(store).apply(self.entries)
+        return store
 
 
 class Leader:
-    """Whoever leads a partition, or thinks so. Stands for a HostedReplica, as propagation sees it."""
+    """Drives a replica that leads a partition, or thinks so."""
 
-    wanted_schema = None
-    is_lazy = False
-
-    def __init__(self, id_: int, log: Log, epoch: int) -> None:
-        self.unverified_copies: set[object] = set()
-        self.partition_id = id_
-        self.log = log
-        self.table_id = BASE
-        self.store = log.first_state()
-        self.partition = PartitionMachine(self.store)
-        self.replica = SimpleNamespace(epoch=epoch)
+    def __init__(self, host: LoneNode, id_: int, table: Table, inherited: History) -> None:
+        self.hosted = host.leader(id_, table, inherited.replay())
+        self.store = self.hosted.store
+        self.partition = self.hosted.partition
         self.deposed = False
-        self.dropped = False
         self.waiting: list[tuple[int, Callable[[], None]]] = []
-        self.apply(len(log.entries))
+        self._inherited = inherited
 
     @property
-    def serving(self) -> bool:
-        return True  # a deposed leader thinks so too
+    def last_position(self) -> int:
+        return self.hosted.replica.last_position
 
-    def propose(self, payload: bytes) -> int:
-        """A deposed leader's entries come to nothing."""
-        return len(self.log.entries) + 1 if self.deposed else self.log.append(payload)
+    def history(self, position: int) -> History:
+        """Return what a successor inherits if its log ends at this position."""
+        log = self.hosted.replica.log
+        return History(self._inherited.first_state, self._inherited.entries + log.between(log.first_position, position))
 
     def apply(self, position: int) -> None:
-        """Apply entries up to a position, and answer what waited for it."""
-        entries = self.log.entries[self.partition.applied.position : position]
-        if entries:
-            self.partition.apply(entries)
+        """Commit and apply entries up to a position, and answer what waited for it."""
+        if position > self.partition.applied.position:
+            commit(self.hosted, position)
         ready = [answer for at, answer in self.waiting if at <= position]
         self.waiting = [(at, answer) for at, answer in self.waiting if at > position]
         for answer in ready:
@@ -135,11 +127,11 @@ class Leader:
 
     def decide(self, request: storage_pb2.Request, answer: Callable[[], None]) -> None:
         """A request; the answer is given once what it rests on is applied."""
-        decision = self.partition.decide(request, 1_000, len(self.log.entries) + 1)
+        decision = self.partition.decide(request, 1_000, self.hosted.next_position)
         if isinstance(decision, Propose):
-            self.waiting.append((self.log.append(decision.payload), answer))
+            self.waiting.append((self.hosted.propose(decision.payload), answer))
         elif getattr(decision, "after", 0):
-            self.waiting.append((cast(Any, decision).after, answer))
+            self.waiting.append((decision.after, answer))
         else:
             answer()
 
@@ -158,16 +150,16 @@ class Message:
             self.done(result)
 
 
-class Node:
-    """A node that leads one partition of the table: its propagation, and what propagation needs."""
+class Propagator:
+    """The propagation from one leader of the table. It sends its calls into the world's network."""
 
     def __init__(self, world: World, leader: Leader) -> None:
         self.clock = ManualClock()
         self.topology = world.topology
         self.leader = leader
         self._world = world
-        self.loop = ReaderLoop(self.clock, list, cast(Any, self), lambda: None)
-        self.propagation = Propagation(self.loop, self.clock, cast(Any, self))
+        self.loop = ReaderLoop(self.clock, list, self, lambda: None, lambda: False)
+        self.propagation = Propagation(self.loop, self.clock, self)
 
     def submit(self, call: Call, done: Callable[[storage_pb2.Reply | ApiError], None]) -> None:
         message = Message(call, done)
@@ -175,13 +167,13 @@ class Node:
         self._world.messages.append(message)
 
     def advance(self) -> bool:
-        return self.loop.advance(cast(Any, self.leader))
+        return self.loop.advance(self.leader.hosted)
 
     @property
     def filled(self) -> bool:
         if self.leader.partition.split:
             return self.leader.partition.readers.drained
-        return ROWS in self.propagation.filled(cast(Any, self.leader))
+        return ROWS in self.propagation.filled(self.leader.hosted)
 
 
 class World:
@@ -193,13 +185,19 @@ class World:
         self.dice = dice
         self.network: list[Message] = []  # what may still arrive
         self.messages: list[Message] = []  # all that was ever sent
-        self.epoch = 1
+        self._hosts: list[LoneNode] = []
         first = INDEXED if indexed else PLAIN
-        self.sources = {id_: Leader(id_, Log(first), 1) for id_ in (10, 11)}
-        self.indexes = {id_: Leader(id_, Log(INDEX_TABLE), 1) for id_ in (20, 21)}
-        self.nodes = [Node(self, leader) for leader in self.sources.values()]
+        self.sources = {id_: self._lead(id_, first, History()) for id_ in (10, 11)}
+        self.indexes = {id_: self._lead(id_, INDEX_TABLE, History()) for id_ in (20, 21)}
+        self.nodes = [Propagator(self, leader) for leader in self.sources.values()]
         self.indexed = indexed
         self.operation_id = 0
+
+    def _lead(self, id_: int, table: Table, inherited: History) -> Leader:
+        """Open a leader on a node that has no replica of this partition yet."""
+        if all(host.hosted(id_) for host in self._hosts):
+            self._hosts.append(LoneNode())
+        return Leader(next(host for host in self._hosts if not host.hosted(id_)), id_, table, inherited)
 
     # --- what happens ---
 
@@ -228,14 +226,14 @@ class World:
             schema = leader.partition.schema
             assert schema is not None
             if not schema.global_indexes:
-                leader.log.append(leader.partition.propose_schema(INDEXED))
+                leader.hosted.want_schema(INDEXED)
         self.indexed = True
 
     def apply_some(self) -> None:
         """Some leader applies some more of its log."""
         leader = self.dice.choice([*self.sources.values(), *self.indexes.values()])
         applied = leader.partition.applied.position
-        leader.apply(self.dice.randint(applied, len(leader.log.entries)))
+        leader.apply(self.dice.randint(applied, leader.last_position))
 
     def propagate(self) -> None:
         """Some node, perhaps a deposed one, reads and sends."""
@@ -244,7 +242,7 @@ class World:
     def note(self) -> None:
         """Some leader tells its log how far it has come."""
         node = self.dice.choice(self.nodes)
-        node.loop.tick(cast(Any, node.leader))
+        node.loop.tick(node.leader.hosted)
 
     def deliver(self) -> None:
         """Some request arrives, out of turn or once more; or it is given up, and may arrive all the same."""
@@ -269,7 +267,7 @@ class World:
         if leader.partition.split:
             message.answer(PartitionSplitError())
             return
-        assert all(row.key in self.topology.partitions[leader.partition_id].keys for row in operation.rows)
+        assert all(row.key in self.topology.partitions[message.call.partition].keys for row in operation.rows)
         request = storage_pb2.Request(index_write=operation)
         done = storage_pb2.Reply(write=storage_pb2.WriteReply())
         leader.decide(request, lambda: message.answer(done))
@@ -278,18 +276,16 @@ class World:
         """Another node leads a partition of the table, with all that was agreed on. The old one does not know yet."""
         id_, old = self.dice.choice(list(self.sources.items()))
         old.deposed = True
-        self.epoch += 1
-        self.sources[id_] = Leader(id_, old.log, self.epoch)
-        self.nodes.append(Node(self, self.sources[id_]))
+        self.sources[id_] = self._lead(id_, old.partition.schema, old.history(old.last_position))
+        self.nodes.append(Propagator(self, self.sources[id_]))
         if len(self.nodes) > len(self.sources) + 3:
             self.nodes.remove(next(node for node in self.nodes if node.leader.deposed))
 
     def depose_index(self) -> None:
         """Another node leads a partition of the index: what was not agreed on may be lost, and nobody is answered."""
         id_, old = self.dice.choice(list(self.indexes.items()))
-        kept = self.dice.randint(old.partition.applied.position, len(old.log.entries))
-        del old.log.entries[kept:]
-        self.indexes[id_] = Leader(id_, old.log, 1)
+        kept = self.dice.randint(old.partition.applied.position, old.last_position)
+        self.indexes[id_] = self._lead(id_, INDEX_TABLE, old.history(kept))
 
     def split(self) -> None:
         """A partition of the table or the index splits at one of its rows, often inside an item collection."""
@@ -302,15 +298,14 @@ class World:
         self.splits -= 1
         last = max(self.topology.partitions)
         split = Split(self.dice.choice(cuts), last + 1, last + 2)
-        parent.apply(parent.propose(seal_entry(split, partition.keys, len(parent.log.entries) + 1)))
+        parent.apply(parent.hosted.propose(seal_entry(split, partition.keys, parent.hosted.next_position)))
         self.topology = self.topology.with_split(partition.id, split)
-        sealed = Leader(partition.id, parent.log, 1).store
+        sealed = parent.history(parent.last_position).replay()
         for id_, keys in zip((split.left, split.right), partition.keys.cut(split.cut), strict=True):
-            log = copy(parent.log)
-            log.entries, log.first_state = list(log.entries), partial(child_store, sealed, partition.id, keys)
-            leaders[id_] = Leader(id_, log, 1)
+            birth = History(partial(child_store, sealed, partition.id, keys))
+            leaders[id_] = self._lead(id_, parent.partition.schema, birth)
             if table == BASE:
-                self.nodes.append(Node(self, leaders[id_]))
+                self.nodes.append(Propagator(self, leaders[id_]))
 
     def learn(self) -> None:
         """Some node learns of the splits."""
@@ -356,7 +351,7 @@ class World:
             message.answer(unavailable("no answer in time"))
         for _ in range(1_000):
             for leader in (*self.sources.values(), *self.indexes.values()):
-                leader.apply(len(leader.log.entries))
+                leader.apply(leader.last_position)
             more = [node.advance() for node in self.nodes]
             waiting, self.network = self.network, []
             self.dice.shuffle(waiting)
@@ -376,7 +371,7 @@ class World:
         for message in self.messages:  # whatever comes late, or again, changes nothing
             self._arrive(message)
         for leader in self.indexes.values():
-            leader.apply(len(leader.log.entries))
+            leader.apply(leader.last_position)
 
     def shown(self) -> dict[bytes, Item]:
         """What the index holds."""
@@ -432,7 +427,8 @@ def shrink_limits(patch: pytest.MonkeyPatch, dice: Random) -> None:
     patch.setattr(propagation, "CHECKPOINT_ITEMS", 4)
 
 
-def split_world(seed: int, patch: pytest.MonkeyPatch) -> World:
+@in_virtual_time
+async def split_world(seed: int, patch: pytest.MonkeyPatch) -> World:
     dice = Random(seed)
     shrink_limits(patch, dice)
     world = World(dice, indexed=dice.random() < 0.4, splits=6)

@@ -1,4 +1,4 @@
-"""Builds a router's real contexts and gateway, without a cluster."""
+"""Builds a router's real contexts and catalog, without a cluster."""
 
 from __future__ import annotations
 

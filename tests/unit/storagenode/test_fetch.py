@@ -2,72 +2,47 @@
 
 from __future__ import annotations
 
-import asyncio
-from types import SimpleNamespace
-from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
 
-from trizone.cluster.runtime.tasks import Tasks
+from tests.support.builders.node import LoneNode, acknowledge, replica_id
+from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.replication.effects import Fetch
-from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed, LogUnreadable
-from trizone.storagenode.replicas.fetcher import READ_AGAIN_SECONDS, EntryFetcher
-from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.links import PeerLink
+from trizone.storagenode.replicas.fetcher import READ_AGAIN_SECONDS
 
-ENTRIES = (Entry(1, 25, b"x", NORMAL),)
-
-
-class Node:
-    """Stands for the log, the link and the replica."""
-
-    def __init__(self, outcome: object) -> None:
-        self.outcome = outcome
-        self.slept = 0.0
-        self.handed: list[object] = []
-        self.woken: list[int] = []
-        self.replica = SimpleNamespace(
-            sending=SimpleNamespace(fetched=lambda _, entries: entries or None), has_append_for=lambda _: True
-        )
-        self.partition_id = 2
-
-    async def read(self, *_: object) -> object:
-        """Entries, or what is raised."""
-        if isinstance(self.outcome, Exception):
-            raise self.outcome
-        return self.outcome
-
-    async def sleep(self, seconds: float) -> None:
-        """Count the time."""
-        self.slept += seconds
-
-    def fetched(self, _: object, append: object) -> None:
-        """The link's."""
-        self.handed.append(append)
-
-    def wake(self, _: object, peer: int) -> None:
-        """The link's."""
-        self.woken.append(peer)
+PEER = replica_id(3)
 
 
 @pytest.mark.parametrize(
     ("outcome", "pause"),
     [
-        (ENTRIES, 0.0),
+        (None, 0.0),
         (LogTrimmed("gone"), 0.0),
         (LogUnreadable(1, 0, "the disk fails"), READ_AGAIN_SECONDS),
         (LogCorrupt(1, 0, "a flipped bit"), READ_AGAIN_SECONDS),
     ],
     ids=lambda value: type(value).__name__,
 )
+@in_virtual_time
 async def test_the_lane_is_woken_after_every_outcome(outcome: object, pause: float, monkeypatch) -> None:
-    node: Any = Node(outcome)
-    monkeypatch.setattr(asyncio, "sleep", node.sleep)
-    await EntryFetcher(Tasks(), node, DamagedSegments())._fetch(
-        cast(PeerLink, node), cast(HostedReplica, node), Fetch(4, 25, 1_000)
-    )
-    assert node.woken == [4]
-    assert node.slept == pause
-    assert node.handed == [ENTRIES if outcome is ENTRIES else None]
+    node = LoneNode()
+    hosted = node.leader()
+    node.write_log()
+    replica = hosted.replica
+    replica.log.shrink(0, replica.applied)
+    acknowledge(hosted, 0, peer=PEER)
+    fetch = replica.sending.append_for(PEER, 1)
+    assert isinstance(fetch, Fetch)
+    if outcome is not None:
+        monkeypatch.setattr(node.log, "read", Mock(side_effect=outcome))
+    link = node.peers.link(3)
+    handed = []
+    woken = []
+    monkeypatch.setattr(link, "fetched", lambda _, append: handed.append(append and append.entries[0].position))
+    monkeypatch.setattr(link, "wake", lambda _, peer: woken.append((peer, node.clock.boottime())))
+    node.peers.fetch(link, hosted, fetch)
+    await node.run_for(2 * READ_AGAIN_SECONDS)
+    assert woken == [(PEER, pause)]
+    assert handed == [1 if outcome is None else None]

@@ -3,41 +3,46 @@
 from __future__ import annotations
 
 import asyncio
-from types import SimpleNamespace
-from typing import cast
-from unittest.mock import Mock
+from functools import cache
 
 import pytest
 
+from tests.support.builders.node import LoneNode, acknowledge
+from tests.support.samples.partition import TABLE, Leader, item, put
+from tests.support.samples.regional import EAST, WEST, global_table
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.replicas.applier import BACKLOG, GATHER_SECONDS, Applier
-from trizone.storagenode.replicas.apply_queue import ApplyQueue
+from trizone.storagenode.replicas.apply_queue import SMALL_BYTES
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.storage.memory_store import MemoryStore
 
 
-class Replica:
-    is_small = feeds_readers = False
+@cache
+def _put_of(size: int) -> bytes:
+    return Leader().decide(put(item("a", 1, v={"S": "x" * size}), operation_id=0)).payload
 
-    partition = SimpleNamespace(applied=SimpleNamespace(position=1))
 
-    def __init__(self, name: str, happened: list[str]) -> None:
-        self._name = name
-        self._happened = happened
+def _queue_write(hosted: HostedReplica, size: int = SMALL_BYTES) -> None:
+    """Commit a write, which then waits to be applied. By default it makes the queue a large one."""
+    hosted.propose(_put_of(size))
+    acknowledge(hosted)
 
-    @property
-    def applying(self):
-        return self
 
-    def flush(self) -> None:
-        self._happened.append(self._name)
-        asyncio.get_running_loop().call_soon(self._happened.append, f"after {self._name}")
+def _waiting(node: LoneNode, name: str, happened: list[str], size: int = SMALL_BYTES) -> HostedReplica:
+    """Open a replica with a queued write. Each apply adds to `happened`, and so does the loop's next turn."""
+
+    def note(_batch) -> None:
+        happened.append(name)
+        asyncio.get_running_loop().call_soon(happened.append, f"after {name}")
+
+    hosted = node.leader(len(node.replicas.open) + 1)
+    hosted.partition.observers.append(note)
+    _queue_write(hosted, size)
+    return hosted
 
 
 def _made(happened: list[str]) -> tuple[Applier, HostedReplica, HostedReplica]:
-    first, second = (cast(HostedReplica, Replica(name, happened)) for name in ("first", "second"))
-    return Applier(), first, second
+    node = LoneNode()
+    return Applier(node.space.is_ample), _waiting(node, "first", happened), _waiting(node, "second", happened)
 
 
 def test_due_work_comes_before_every_replicas_turn() -> None:
@@ -70,6 +75,7 @@ def test_entries_gather_until_their_time_is_over_or_something_waits() -> None:
         await asyncio.sleep(GATHER_SECONDS * 0.2)
         assert happened == ["first", "after first"]
 
+        _queue_write(first)
         applier.later(first)
         await asyncio.sleep(GATHER_SECONDS * 0.5)
         applier.soon(second)
@@ -88,7 +94,7 @@ def test_the_nodes_of_a_machine_apply_at_the_same_moments() -> None:
         loop, moments, running = asyncio.get_running_loop(), [], []
         for _ in range(3):
             applier, hosted, _ = _made([])
-            hosted.flush = lambda: moments.append(loop.time())
+            hosted.partition.observers.append(lambda _: moments.append(loop.time()))
             running.append(asyncio.create_task(applier.run()))
             applier.later(hosted)
             await asyncio.sleep(GATHER_SECONDS / 5)
@@ -105,14 +111,15 @@ def test_urgent_replicas_pass_a_backlog_without_starving_it() -> None:
         happened: list[str] = []
         applier, first, second = _made(happened)
         running = asyncio.create_task(applier.run())
-        for _ in range(10 * BACKLOG):
-            applier.later(cast(HostedReplica, Replica("follower", happened)))
+        node = LoneNode()
+        for _ in range(2 * BACKLOG):
+            applier.later(_waiting(node, "follower", happened))
         applier._take_due(1)
         applier.soon(first)
         applier.soon(second)
         await asyncio.sleep(GATHER_SECONDS)
         assert happened[:3] == ["follower", "first", "second"]
-        assert happened.count("follower") == 10 * BACKLOG
+        assert happened.count("follower") == 2 * BACKLOG
         running.cancel()
 
     run_virtual(scenario())
@@ -123,10 +130,9 @@ def test_small_queues_take_turns_for_half_a_second_at_most() -> None:
         happened: list[str] = []
         applier, large, _ = _made(happened)
         running = asyncio.create_task(applier.run())
+        node = LoneNode()
         for _ in range(100):
-            small = Replica("small", happened)
-            small.is_small = True
-            applier.later(small)
+            applier.later(_waiting(node, "small", happened, size=1))
         applier.later(large)
         await asyncio.sleep(0.06)
         assert (happened.count("small"), happened.count("first")) == (3, 1)
@@ -139,19 +145,18 @@ def test_small_queues_take_turns_for_half_a_second_at_most() -> None:
 
 @pytest.mark.parametrize(
     ("size", "ample_space", "feeds", "applies"),
-    [(1000, True, False, 5), (512 << 10, True, False, 20), (1000, False, False, 20), (1000, True, True, 20)],
+    [(1000, True, False, 5), (192 << 10, True, False, 20), (1000, False, False, 20), (1000, True, True, 20)],
 )
 def test_entries_gather_for_longer_unless_they_are_large_or_awaited_or_space_is_scarce(
     size, ample_space, feeds, applies
 ):
     async def applies_in_a_second():
         batches, applier = [], Applier(lambda: ample_space)
-        hosted = Mock(
-            partition_id=4, feeds_readers=feeds, applying=ApplyQueue(MemoryStore(), batches.append, Mock(), Mock())
-        )
+        hosted = LoneNode().leader(4, global_table(EAST, WEST)[EAST] if feeds else TABLE)
+        hosted.partition.observers.append(batches.append)
         running = asyncio.create_task(applier.run())
         for _ in range(101):
-            hosted.applying.entries.append(Entry(1, 1, bytes(size), NORMAL))
+            _queue_write(hosted, size)
             applier.later(hosted)
             await asyncio.sleep(0.01)
         running.cancel()

@@ -3,41 +3,50 @@
 from __future__ import annotations
 
 import asyncio
-from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import patch
 
 import pytest
 
-from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.builders.node import LoneNode, acknowledge, replica_id
+from tests.support.simulated.virtual_time import in_virtual_time
+from trizone.storagenode.replicas.links import PeerLink
 from trizone.storagenode.replicas.thrifty import ThriftySending
+from trizone.storagenode.state.commands.indexes import encode_read
 
-DELAY, PEER = 0.02, 5
-
-
-def _delay_of_send(*, other=4, is_ahead=False, round_trip=0.001, large_batches=False):
-    async def main():
-        loop = asyncio.get_running_loop()
-        began, sent = loop.time(), loop.create_future()
-        links = {
-            other: SimpleNamespace(node=other, round_trip=round_trip),
-            PEER: SimpleNamespace(node=PEER, sends_large_batches=large_batches, wake=lambda *_: sent.set_result(None)),
-        }
-        hosted = Mock(node_of=lambda replica: replica)
-        hosted.replica.sending.substitute_for.return_value = other and (other, is_ahead)
-        ThriftySending(links.get, DELAY).wake(hosted, PEER)
-        await asyncio.wait_for(sent, 1)
-        return loop.time() - began
-
-    return run_virtual(main())
+DELAY = 0.02
 
 
-@pytest.mark.parametrize("case", [{"other": 4}, {"other": 6, "is_ahead": True}], ids=str)
+@in_virtual_time
+async def _delay_of_send(*, to=3, other_follows=True, is_ahead=False, round_trip=0.001, large_batches=False):
+    """Return how long a new entry waits before it is offered to the follower on node `to`."""
+    node = LoneNode()
+    hosted = node.leader()
+    other = replica_id(2 if to == 3 else 3)
+    acknowledge(hosted, peer=replica_id(3))
+    if is_ahead:
+        hosted.propose(encode_read({}))
+        hosted.replica.sending.append_for(other, 1 << 20)
+        acknowledge(hosted, peer=other)
+    hosted.propose(encode_read({}))
+    if not other_follows:
+        hosted.replica.sending.lane_broken(other)
+    link = node.peers.link(to)
+    link.sends_large_batches = large_batches
+    sent = asyncio.Event()
+    link.wake = lambda *_: sent.set()
+    with patch.object(PeerLink, "round_trip", property(lambda each: 0.0 if each is link else round_trip)):
+        ThriftySending(node.peers.link, DELAY).wake(hosted, replica_id(to))
+    await asyncio.wait_for(sent.wait(), 1)
+    return node.clock.boottime()
+
+
+@pytest.mark.parametrize("case", [{"to": 3}, {"to": 2, "is_ahead": True}], ids=str)
 def test_the_follower_behind_or_on_the_higher_node_waits(case):
     assert _delay_of_send(**case) == pytest.approx(DELAY, abs=0.001)
 
 
 @pytest.mark.parametrize(
-    "case", [{"other": None}, {"other": 6}, {"round_trip": 0.03}, {"large_batches": True}], ids=str
+    "case", [{"other_follows": False}, {"to": 2}, {"round_trip": 0.03}, {"large_batches": True}], ids=str
 )
 def test_any_other_gets_its_entries_at_once(case):
     assert _delay_of_send(**case) == 0

@@ -4,121 +4,52 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from dataclasses import dataclass, field
 from random import Random
-from typing import Any, cast
-from unittest.mock import Mock
+from typing import Any
 
 import pytest
 
-from tests.support.simulated.disk import SimulatedDisk
+from tests.support.builders.node import (
+    DATA,
+    PARTITION,
+    LoneNode,
+    SilentTransport,
+    replica_id,
+)
+from tests.support.fakes.router import CLUSTER
 from tests.support.simulated.machine import SimulatedClock
-from tests.support.simulated.stores import MemoryStores
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.net.transport import TransportError
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, SAMPLE_INTERVAL_S, LoadDetector, Pace
-from trizone.cluster.runtime.tasks import Tasks
-from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
 from trizone.cluster.wire import replication_pb2
-from trizone.storagenode.log.damaged_segments import DamagedSegments
-from trizone.storagenode.replicas.directory import ReplicaDirectory
-from trizone.storagenode.replicas.health import WHOLE, ReplicaHealth
-from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.copier import has_state
-from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.snapshots.source import METHOD
-from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder, SnapshotReader, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
 
-PARTITION, REPLICA, LEADER = 7, 901, 902
 SOURCE_NODE, NODE = 1, 2
+LEADER = replica_id(SOURCE_NODE)
+REPLICA = replica_id(NODE)
+FOLDER = f"{DATA}/snapshots"
+RATE = 4 * CHUNK_BYTES
 CONTENT = Random(1).randbytes(5 * CHUNK_BYTES + 77)
 Request = replication_pb2.SnapshotRequest
 Reply = replication_pb2.SnapshotReply
 
 
-@dataclass
-class FakeReplica:
-    """What source and installer look at."""
-
-    replica: int
-    leader: int = LEADER
-    wanted_snapshot: int | None = None
-    lacks_state: bool = False
-    log_only: bool = False
-
-
-@dataclass(eq=False)
-class FakeHosted:
-    """A replica on a node."""
-
-    replica: FakeReplica
-    partition_id: int = PARTITION
-    dropped: bool = False
-    fetching: bool = False
-    blocked_candidate: int = 0
-    serving: bool = False
-    health: ReplicaHealth = WHOLE
-    partition: Any = field(default_factory=lambda: Mock(applied=Mock(position=0)))
-    nodes: dict[int, int] = field(default_factory=lambda: {LEADER: SOURCE_NODE, REPLICA: NODE})
-
-
-class AtOnce:
-    """Runs blocking functions where they are."""
-
-    async def run(self, function: Callable[[], Any]) -> Any:
-        """The function's result."""
-        return function()
-
-    def close(self) -> None:
-        """Nothing runs on."""
-
-
-class EmptyLog:
-    """A log that is far from its bound."""
-
-    size = 0
-
-
-class IdleFlusher:
-    """Nothing is flushed."""
-
-    flushes = 0
-
-
 class Side:
-    """One node: its disk and snapshots. It also stands for its peers."""
+    """One node and its replica, which leads on the source's node."""
 
-    def __init__(self, node: int, hosted: FakeHosted, wire: Wire | None = None) -> None:
-        self.node = node
-        self.fake = hosted
-        self.clock: Clock = SimulatedClock()
-        self.log = EmptyLog()
-        self.flusher = IdleFlusher()
-        self.disk = SimulatedDisk()
-        self.folder = SnapshotFolder(self.disk, "snapshots")
-        self.folder.open()
-        settings = StorageNodeSettings(
-            cluster_id="c", name="n", zone="z", data="d", snapshot_bytes_per_second=4 * CHUNK_BYTES
-        )
-        executor = cast(BlockingExecutor, AtOnce())
-        space = DiskSpace(settings, SimulatedDisk(), MemoryStores(), self.clock)
-        parts = Mock(settings=settings, identity=Mock(node=node), clock=self.clock, tasks=Tasks(), transport=wire)
-        parts.configure_mock(executor=executor, space=space, stores=MemoryStores(), folder=self.folder, log=self.log)
-        parts.configure_mock(
-            flusher=self.flusher, damaged_segments=DamagedSegments(), replicas=ReplicaDirectory(), peers=self
-        )
-        parts.replicas.open[PARTITION] = hosted
-        made = Snapshots(parts, lambda: False)
-        self.trimmer, self.keeper, self.source, self.installer = made.trimmer, made.keeper, made.source, made.installer
-        self.pace = made.copier.pace
-
-    def address_of(self, node: int) -> str | None:
-        """Where that node listens."""
-        return f"node-{node}" if node else None
+    def __init__(self, node: int, wire: Wire | None = None, rate: int = RATE) -> None:
+        self.node = LoneNode(node, transport=wire, snapshot_bytes_per_second=rate)
+        self.hosted = self.node.leader() if node == SOURCE_NODE else self.node.follower()
+        self.node.write_log()
+        self.disk = self.node.disk
+        self.folder = self.node.parts.folder
+        self.source = self.node.snapshots.source
+        self.installer = self.node.snapshots.installer
+        self.pace = self.node.snapshots.copier.pace
 
     def put(self, position: int, content: bytes = CONTENT, replica: int = LEADER) -> Snapshot:
         """A durable snapshot on this node."""
@@ -129,17 +60,18 @@ class Side:
         return self.folder.add(replica, writer.finish(manifest))
 
 
-class Wire:
+class Wire(SilentTransport):
     """Carries calls from the follower's node to the leader's. `fault` may raise, or change a reply."""
 
     def __init__(self, source: Side) -> None:
+        super().__init__()
         self.source = source
         self.replies: list[Reply] = []
         self.fault: Callable[[int, Reply], Reply] = lambda _, reply: reply
 
     async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
         """One request and its answer."""
-        assert (address, method, timeout > 0) == (f"node-{SOURCE_NODE}", METHOD, True)
+        assert (address, method, timeout > 0) == (f"n{SOURCE_NODE}:1", METHOD, True)
         reply = Reply.FromString(await asyncio.wait_for(self.source.source.serve(message), timeout))
         self.replies.append(reply)
         return self.fault(len(self.replies), reply).SerializeToString()
@@ -148,10 +80,11 @@ class Wire:
 class Transfer:
     """Both sides."""
 
-    def __init__(self) -> None:
-        self.source = Side(SOURCE_NODE, FakeHosted(FakeReplica(LEADER)))
+    def __init__(self, rate: int) -> None:
+        self.source = Side(SOURCE_NODE, rate=rate)
         self.wire = Wire(self.source)
-        self.target = Side(NODE, FakeHosted(FakeReplica(REPLICA, wanted_snapshot=10)), self.wire)
+        self.target = Side(NODE, self.wire, rate)
+        self.target.hosted.replica.snapshots.request_repair(10)
 
     @property
     def chunks(self) -> list[int]:
@@ -160,23 +93,23 @@ class Transfer:
 
     async def fetch(self) -> Snapshot | None:
         """What the installer fetches."""
-        return await self.target.installer._fetch(cast(HostedReplica, self.target.fake))
+        return await self.target.installer._fetch(self.target.hosted)
 
     def content(self) -> bytes:
         """What is durable on the target after a power cut."""
         self.target.disk.crash(Random(3))
-        folder = SnapshotFolder(self.target.disk, "snapshots")
+        folder = SnapshotFolder(self.target.disk, FOLDER)
         folder.open()
         snapshot = folder.newest(PARTITION, REPLICA)
         assert snapshot is not None
         return b"".join(folder.chunks(snapshot))
 
 
-def run(story: Callable[[Transfer], Coroutine[Any, Any, None]]) -> None:
+def run(story: Callable[[Transfer], Coroutine[Any, Any, None]], rate: int = RATE) -> None:
     """Run a story in virtual time."""
 
     async def main() -> None:
-        await story(Transfer())
+        await story(Transfer(rate))
 
     run_virtual(main())
 
@@ -238,7 +171,7 @@ def test_another_snapshot_begins_anew() -> None:
 
     async def story(transfer: Transfer) -> None:
         transfer.source.put(12)
-        other = Side(SOURCE_NODE, transfer.source.fake)
+        other = Side(SOURCE_NODE)
         content = CONTENT[::-1]
         other.put(15, content)
 
@@ -252,7 +185,7 @@ def test_another_snapshot_begins_anew() -> None:
         assert snapshot is not None
         assert snapshot.position == 15
         assert transfer.chunks == [0, 1, 2, 0, 1, 2, 3, 4, 5]
-        assert len(transfer.target.disk.list("snapshots")) == 2
+        assert len(transfer.target.disk.list(FOLDER)) == 2
         assert transfer.content() == content
 
     run(story)
@@ -272,7 +205,7 @@ def test_a_newer_one_does_not_disturb_the_one_under_way() -> None:
         assert snapshot is not None
         assert snapshot.position == 12
         assert transfer.content() == CONTENT
-        assert transfer.source.trimmer.sending == {PARTITION: 12}, "the log after it stays"
+        assert transfer.source.node.snapshots.trimmer.sending == {PARTITION: 12}, "the log after it stays"
 
     run(story)
 
@@ -287,10 +220,10 @@ def test_a_file_that_is_closed_during_a_read_is_not_taken_for_damage(closer):
             if len(calls) == 2 and closer == "idleness":
                 source._close(PARTITION)
             elif len(calls) == 2:
-                await source._begin(transfer.source.fake, Request(from_node=NODE))
+                await source._begin(transfer.source.hosted, Request(from_node=NODE))
             return work()
 
-        source._executor = Mock(run=slow)
+        transfer.source.node.parts.executor.run = slow
         await asyncio.wait_for(transfer.fetch(), 30)
         assert transfer.source.folder.newest(PARTITION, LEADER) == snapshot
         assert transfer.content() == CONTENT
@@ -300,16 +233,16 @@ def test_a_file_that_is_closed_during_a_read_is_not_taken_for_damage(closer):
 
 def test_a_replica_that_gets_its_state_elsewhere_takes_no_snapshot_until_its_fetch_ends():
     async def story(transfer):
-        hosted, may_take = transfer.target.fake, []
+        hosted, may_take = transfer.target.hosted, []
         transfer.source.put(12)
 
         def derived(_, reply):
-            hosted.replica.wanted_snapshot = None
+            hosted.replica.snapshots.cancel_repair()
             may_take.append(has_state(hosted))
             return reply
 
         transfer.wire.fault = derived
-        await transfer.target.installer._attempt_and_back_off(hosted)
+        await transfer.target.installer.mend(hosted, LEADER)
         assert [*may_take, has_state(hosted)] == [False, True]
 
     run(story)
@@ -318,8 +251,8 @@ def test_a_replica_that_gets_its_state_elsewhere_takes_no_snapshot_until_its_fet
 def test_a_replica_that_awaits_a_snapshot_sends_none() -> None:
     async def story(transfer: Transfer) -> None:
         transfer.source.put(12)
-        transfer.source.fake.replica.wanted_snapshot = 20
-        assert not await transfer.target.installer.mend(cast(HostedReplica, transfer.target.fake), LEADER)
+        transfer.source.hosted.replica.snapshots.request_repair(20)
+        assert not await transfer.target.installer.mend(transfer.target.hosted, LEADER)
         assert [reply.state for reply in transfer.wire.replies] == [Reply.NONE]
 
     run(story)
@@ -354,7 +287,7 @@ def test_one_that_does_not_reach_far_enough_is_made_first() -> None:
 
         def prepared(number: int, reply: Reply) -> Reply:
             if number == 2:
-                assert PARTITION in transfer.source.keeper._wanted
+                assert transfer.source.node.snapshots.keeper.is_wanted(transfer.source.hosted)
                 transfer.source.put(30)
             return reply
 
@@ -370,7 +303,7 @@ def test_one_that_does_not_reach_far_enough_is_made_first() -> None:
 def test_the_source_notices_its_own_damage() -> None:
     async def story(transfer: Transfer) -> None:
         snapshot = transfer.source.put(12)
-        transfer.source.disk.flip_bit(f"snapshots/{snapshot.name}.data", 3 * CHUNK_BYTES + 5)
+        transfer.source.disk.flip_bit(f"{FOLDER}/{snapshot.name}.data", 3 * CHUNK_BYTES + 5)
 
         def repaired(_: int, reply: Reply) -> Reply:
             if reply.state == Reply.PREPARING:
@@ -392,22 +325,41 @@ def test_the_source_notices_its_own_damage() -> None:
 def test_it_ends_when_it_is_of_no_use_any_more(change: str) -> None:
     async def story(transfer: Transfer) -> None:
         transfer.source.put(12)
-        fake = transfer.target.fake
+        hosted = transfer.target.hosted
 
         def changes(number: int, reply: Reply) -> Reply:
             if number == 3:
                 if change == "not wanted":
-                    fake.replica.wanted_snapshot = None
+                    hosted.replica.snapshots.cancel_repair()
                 elif change == "no leader":
-                    fake.replica.leader = 0
+                    hosted.perform(hosted.replica.elections.leader_gone(1, transfer.target.node.clock.boottime()))
                 else:
-                    fake.dropped = True
+                    transfer.target.node.drop(hosted)
             return reply
 
         transfer.wire.fault = changes
         assert await transfer.fetch() is None
         assert transfer.chunks == [0, 1, 2]
-        assert transfer.target.disk.list("snapshots") == []
+        assert transfer.target.disk.list(FOLDER) == []
+
+    run(story)
+
+
+def test_a_repair_stops_fetching_once_its_replica_is_dropped() -> None:
+    """A dropped replica forgets its leader, but a repair names its own source."""
+
+    async def story(transfer: Transfer) -> None:
+        transfer.source.put(12)
+        target = transfer.target
+
+        def drops(number: int, reply: Reply) -> Reply:
+            if number == 3:
+                target.node.drop(target.hosted)
+            return reply
+
+        transfer.wire.fault = drops
+        await target.installer.mend(target.hosted, LEADER)
+        assert transfer.chunks == [0, 1, 2]
 
     run(story)
 
@@ -460,7 +412,7 @@ def test_an_earlier_stall_of_the_source_does_not_slow_a_transfer() -> None:
 def test_a_request_to_the_wrong_node_gets_no_snapshot(wrong: str) -> None:
     async def story(transfer: Transfer) -> None:
         transfer.source.put(12)
-        request = Request(cluster_id="c", from_node=NODE, to_node=SOURCE_NODE, partition=PARTITION, position=10)
+        request = Request(cluster_id=CLUSTER, from_node=NODE, to_node=SOURCE_NODE, partition=PARTITION, position=10)
         if wrong == "cluster":
             request.cluster_id = "other"
         elif wrong == "node":
@@ -468,7 +420,7 @@ def test_a_request_to_the_wrong_node_gets_no_snapshot(wrong: str) -> None:
         elif wrong == "partition":
             request.partition = 8
         else:
-            transfer.source.fake.replica.lacks_state = True
+            transfer.source.hosted.lose_state()
         reply = Reply.FromString(await transfer.source.source.serve(request.SerializeToString()))
         assert reply == Reply(state=Reply.NONE)
 
@@ -516,14 +468,12 @@ def test_pace_leaves_most_to_clients_while_they_write() -> None:
 @pytest.mark.parametrize("is_source_busy", [False, True])
 def test_the_default_rate_limits_a_follower_only_while_its_source_has_clients(is_source_busy):
     async def story(transfer):
-        for side in (transfer.source, transfer.target):
-            side.pace._limits_idle = False
         transfer.source.pace.is_busy = lambda: is_source_busy
         transfer.source.put(12)
         await transfer.fetch()
         assert (transfer.target.pace.charge(CHUNK_BYTES) > 0) == is_source_busy
 
-    run(story)
+    run(story, DEFAULT_SNAPSHOT_BYTES_PER_SECOND)
 
 
 @pytest.mark.parametrize(("is_source_busy", "sync_bytes"), [(False, 16 << 20), (True, 1 << 20)])

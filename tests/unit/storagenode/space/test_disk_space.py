@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import errno
 from random import Random
-from unittest.mock import Mock
 
 import pytest
 
+from tests.support.builders.node import LoneNode
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SimulatedClock, SimulatedExecutor
 from tests.support.simulated.stores import MemoryStores
@@ -123,15 +123,13 @@ def test_attempts_to_start_on_a_full_disk_do_not_count_as_crashes():
 
 
 @pytest.mark.parametrize(("number", "advice"), [(errno.EMFILE, "limit on open files"), (errno.EIO, "replace it")])
-def test_a_failed_start_blames_the_disk_only_for_its_own_errors(number, advice):
+async def test_a_failed_start_blames_the_disk_only_for_its_own_errors(number, advice):
     def start():
         raise OSError(number, "failed")
 
-    space = Mock(write_metadata=lambda write, **_: write())
+    node = LoneNode()
     with pytest.raises(LogBroken, match=advice):
-        run_virtual(
-            when_there_is_room(start, lambda: None, SimulatedExecutor(Random(1)), space, SimulatedDisk(), "data")
-        )
+        await when_there_is_room(start, lambda: None, node.parts.executor, node.space, node.disk, node.settings.data)
 
 
 def test_a_store_writes_nothing_ahead_on_a_nearly_full_disk(tmp_path, monkeypatch):

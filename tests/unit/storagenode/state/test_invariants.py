@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-from unittest.mock import Mock
-
 import pytest
 from msgspec.structs import replace
 
+from tests.support.builders.node import LoneNode
 from tests.support.samples.partition import Leader, item
 from tests.support.samples.splits import seal_entry
 from trizone.cluster.key_range import ALL_KEYS, Split
 from trizone.replication.messages import Entry
 from trizone.storagenode.splits.children import Children
+from trizone.storagenode.splits.live_copy import Destination
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.state import applying
 from trizone.storagenode.state.lineage import Founder, SealCommand
+from trizone.storagenode.storage import layout
 
 SPLIT = Split(b"m" * 16, 30, 31)
-SEAL = SealCommand(SPLIT, ALL_KEYS, (Founder(5, 1, False, (32, 33)),), leader=5, position=9, epoch=2, wall_ms=0)
+SEAL = SealCommand(SPLIT, ALL_KEYS, (Founder(5, 1, False, (32, 33)),), leader=5, position=3, epoch=1, wall_ms=0)
 
 
 @pytest.mark.parametrize("order", [(1,), (0, 2), (0, 0), (-1, 0)])
@@ -47,24 +48,30 @@ def test_a_sealed_partition_takes_no_write(monkeypatch):
 @pytest.mark.parametrize(
     ("change", "text"),
     [
-        ({"position": 8}, "its own entry"),
-        ({"epoch": 1}, "its own entry"),
+        ({"position": 2}, "its own entry"),
+        ({"epoch": 2}, "its own entry"),
         ({"leader": 6}, "founders"),
         ({"split": Split(ALL_KEYS.low, 30, 31)}, "some of the keys"),
     ],
 )
 async def test_a_wrong_seal_is_not_proposed(change, text):
-    hosted = Mock(next_position=9, replica=Mock(epoch=2))
+    node = LoneNode()
+    hosted = node.leader()
     with pytest.raises(AssertionError, match=text):
-        await Sealing(Mock(), Mock(), Mock()).seal(hosted, replace(SEAL, **change))
-    hosted.propose.assert_not_called()
+        await Sealing(node.replicas, node.clock, node.elections.beat_soon).seal(hosted, replace(SEAL, **change))
+    assert (hosted.next_position, hosted.replica.epoch) == (SEAL.position, SEAL.epoch)
 
 
-def test_children_get_no_incomplete_copy():
-    with pytest.raises(AssertionError, match="lack rows"):
-        Children(Mock(), Mock(), Mock()).endow(Mock(), SEAL, Mock(rows=Mock(complete=False)))
+async def test_children_get_no_incomplete_copy():
+    node = LoneNode()
+    parent = node.leader()
+    async with node.splits.copies.open(parent, [Destination(30, 32, ALL_KEYS)], [layout.ITEM]) as copy:
+        with pytest.raises(AssertionError, match="lack rows"):
+            Children(node.parts, node.registry, node.splits.copies).endow(parent, SEAL, copy)
 
 
 async def test_a_parent_keeps_its_rows_until_its_children_are_durable():
+    node = LoneNode()
+    release = Release(node.splits.copies, node.snapshots.copier, node.parts.folder, node.log)
     with pytest.raises(AssertionError, match="only durable copy"):
-        await Release(Mock(), Mock(), Mock(), Mock()).shrink_store(Mock(children_durable=False))
+        await release.shrink_store(node.leader())

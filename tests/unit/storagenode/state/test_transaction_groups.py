@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from random import Random
-from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
+from tests.support.builders.node import LoneNode
 from tests.support.samples.partition import INDEXED, NOW_MS, TABLE, Leader, item, key, leader_with_an_item, outline
 from tests.support.samples.transactions import (
     MISSING,
@@ -21,9 +22,9 @@ from tests.support.samples.transactions import (
     transact,
 )
 from tests.support.tiers import tiered
-from trizone.cluster.key_range import ALL_KEYS, KeyRange
+from trizone.cluster.key_range import KeyRange
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
-from trizone.cluster.wire import storage_pb2
+from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.serving.refusals import plan_mismatch
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.state.addressing import range_refusal
@@ -139,12 +140,10 @@ def test_one_foreign_key_refuses_the_group(group):
     assert range_refusal(group, KeyRange(middle, highest + b"\0"), None)
 
 
-def test_a_full_disk_or_a_new_schema_stops_prepares_but_not_commits():
-    hosted = SimpleNamespace(table_id=0, keys=ALL_KEYS, partition=Leader().partition, refusal=lambda *_: "refused")
-    assert (grows_data(together(FIRST, SECOND), TABLE), plan_mismatch(hosted, together(FIRST, SECOND))) == (
-        True,
-        "refused",
-    )
+async def test_a_full_disk_or_a_new_schema_stops_prepares_but_not_commits():
+    hosted = LoneNode().leader(table=replace(TABLE, id=COMMITS.table))
+    assert grows_data(together(FIRST, SECOND), TABLE)
+    assert plan_mismatch(hosted, together(FIRST, SECOND)).reason == common_pb2.Refusal.SCHEMA_CHANGED
     assert (grows_data(COMMITS, TABLE), plan_mismatch(hosted, COMMITS)) == (False, None)
 
 

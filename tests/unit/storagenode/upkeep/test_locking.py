@@ -1,39 +1,55 @@
 """Locked replicas take turns in replaying their deferred entries, or fetch a state instead."""
 
-from unittest.mock import AsyncMock, MagicMock
+from msgspec.structs import replace
 
+from tests.support.builders.node import LoneNode, receive
+from tests.support.fakes.router import ManualClock
+from tests.support.samples.partition import TABLE, Leader, item
+from tests.support.simulated.virtual_time import in_virtual_time
+from trizone.dynamo.table import DataKey, TableKeys
 from trizone.storagenode.state.locked import LockedMachine
-from trizone.storagenode.upkeep.locking import STEP_SECONDS, Locking
+from trizone.storagenode.upkeep.locking import CHECK_SECONDS, STEP_SECONDS
+
+ENCRYPTED = replace(TABLE, encryption=TableKeys("id", "master", {}, (DataKey(1, b"wrapped"),)))
 
 
-def test_a_long_replay_keeps_no_other_replica_waiting():
-    parts = MagicMock()
-    parts.clock.boottime.return_value = 0.0
-    parts.space.short, parts.space.free = False, 1 << 40
-    parts.settings.configure_mock(log_bytes_max=1 << 30, log_segment_bytes=1 << 20, disk_reserve_bytes=0)
-
-    def long_step():
-        parts.clock.boottime.return_value += 2 * STEP_SECONDS
-        return False
-
-    parts.replicas = [MagicMock(partition=MagicMock(LockedMachine, deferred_bytes=0), dropped=False) for _ in range(3)]
-    for hosted in parts.replicas:
-        hosted.store.keys.missing = hosted.health.hides_rows = False
-        hosted.replica.leader = 0
-        hosted.partition.replay_some.side_effect = long_step
-    locking = Locking(parts, MagicMock())
-    assert [locking._look() for _ in range(6)] == [0.0] * 6
-    assert [hosted.partition.replay_some.call_count for hosted in parts.replicas] == [2, 2, 2]
+def store_with_deferred_writes():
+    leader = Leader()
+    for number in range(5):
+        leader.put(item("a", number))
+    LockedMachine(leader.store).apply(leader.log[-5:])
+    return leader.store
 
 
+@in_virtual_time
+async def test_a_long_replay_keeps_no_other_replica_waiting(monkeypatch):
+    node = LoneNode(clock=ManualClock())
+    replicas = [node.follower(number, store=store_with_deferred_writes()) for number in (1, 2, 3)]
+    replay_some = LockedMachine.replay_some
+
+    def long_step(machine):
+        node.clock.now += 2 * STEP_SECONDS
+        return replay_some(machine)
+
+    monkeypatch.setattr("trizone.storagenode.state.locked.STEP_ENTRIES", 1)
+    monkeypatch.setattr(LockedMachine, "replay_some", long_step)
+    assert [node.upkeep.locking._look() for _ in range(6)] == [0.0] * 6
+    assert [hosted.store.applied().items for hosted in replicas] == [2, 2, 2]
+
+
+@in_virtual_time
 async def test_the_start_and_the_end_of_a_fetch_are_reported():
-    parts = MagicMock(settings=MagicMock(log_bytes_max=100, log_segment_bytes=10))
-    hosted = MagicMock(partition=MagicMock(LockedMachine, applied=MagicMock(size=0)))
-    hosted.replica.wanted_snapshot = hosted.store.keys.record = hosted.health.is_damaged = None
-    locking = Locking(parts, AsyncMock())
-    for size in (200, 300):
-        hosted.partition.deferred_bytes = size
-        locking._bound_deferred([hosted])
-    at_start = hosted.touch.call_count
-    await parts.tasks.essential.call_args.args[0]
-    assert (at_start, hosted.touch.call_count) == (1, 2)
+    node = LoneNode(log_bytes_max=100_000)
+    hosted = node.follower()
+    hosted.want_schema(ENCRYPTED)
+    touched = node.replicas.watchlist(lambda _: False)
+    node.tasks.essential(node.upkeep.locking.run())
+    for _ in range(2):
+        receive(hosted, bytes(200_000))
+        touched()
+        await node.run_for(CHECK_SECONDS * 0.9)
+    assert hosted.fetching
+    assert touched() == [hosted]
+    await node.run_for(60)  # the leader never answers
+    assert not hosted.fetching
+    assert touched() == [hosted]

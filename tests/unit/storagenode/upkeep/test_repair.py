@@ -2,178 +2,127 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Coroutine
-from dataclasses import dataclass, field
-from types import SimpleNamespace
-from typing import Any, cast
-from unittest.mock import patch
+import errno
 
 import pytest
 
+from tests.support.builders.node import LoneNode, SilentTransport, receive
+from tests.support.samples.partition import item, leader_with_an_item
+from tests.support.simulated.stores import MemoryRestoration
+from tests.support.simulated.virtual_time import in_virtual_time
+from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.log.errors import LogUnreadable
-from trizone.storagenode.replicas.health import WHOLE, Damage, ReplicaHealth, step
-from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.upkeep.repair import Repairs
+from trizone.storagenode.replicas.health import WHOLE, Damage
+from trizone.storagenode.upkeep.repair import RETRY_INTERVAL_S, UNREADABLE_TIMEOUT_S
 
-PARTITION, REPLICA = 7, 901
-
-
-@dataclass(eq=False)
-class FakeHosted:
-    """A damaged replica that cannot be made anew of what its node has."""
-
-    health: ReplicaHealth = WHOLE
-    dropped: bool = False
-    partition_id: int = PARTITION
-    replica: Any = field(default_factory=lambda: SimpleNamespace(replica=REPLICA, role="follower", leader=902))
-    nodes: dict[int, int] = field(default_factory=lambda: {REPLICA: 1, 902: 2, 903: 3})
-    touch: Any = field(default=lambda: None)
-
-    def change_health(self, event):
-        self.health = step(self.health, event)
+Reply = replication_pb2.SnapshotReply
 
 
-def repairs_of(node: Any, disk: Any) -> Repairs:
-    """`node` stands for the tasks and the log, and `disk` for stores and snapshots."""
-    parts = dict.fromkeys(("tasks", "log", "reader", "hand_overs", "damaged_segments"), node)
-    return Repairs(SimpleNamespace(**parts, folder=disk, stores=disk, executor=disk), disk, disk)
+class PeersWithoutSnapshots(SilentTransport):
+    """Records which nodes are asked for a snapshot. `on_request` runs before each answer, and may return its state."""
+
+    def __init__(self):
+        super().__init__()
+        self.asked = []
+        self.on_request = lambda: None
+
+    async def call(self, _address, _method, message, _timeout):
+        self.asked.append(replication_pb2.SnapshotRequest.FromString(message).to_node)
+        return Reply(state=self.on_request() or Reply.NONE).SerializeToString()
 
 
-class Node:
-    """A node that drops the replica in step `at` of its repair: what its log knew of it is gone then."""
+@pytest.fixture
+def peers():
+    return PeersWithoutSnapshots()
 
-    def __init__(self, at: int) -> None:
-        self.hosted = FakeHosted()
-        self.bulk = asyncio.Lock()
-        self.asked: list[int] = []
-        self._at = at
-        self._work: list[Coroutine[Any, Any, None]] = []
-        self.hosted.replica.snapshots = SimpleNamespace(request_repair=lambda _: None, cancel_repair=lambda: None)
 
-    def _step(self, number: int) -> None:
-        self.hosted.dropped = self.hosted.dropped or number == self._at
-
-    def essential(self, work: Coroutine[Any, Any, None]) -> None:
-        """Keep it."""
-        self._work.append(work)
-
-    async def run(self, function: Any) -> Any:
-        """As an executor does."""
-        return function()
-
-    def snapshot_position(self, partition: int) -> int:
-        """The log's. Raises KeyError for a partition that is not here."""
-        if self.hosted.dropped:
-            raise KeyError(partition)
-        return 5
-
-    async def mend(self, _: HostedReplica, source: int) -> bool:
-        """The installer's: no other replica is of help."""
-        self.asked.append(source)
-        self._step(len(self.asked))
-        return True
-
-    def lacks_space(self, _):
-        return False
-
-    async def sleep(self, _: float) -> None:
-        """The third try would not come."""
-        self._step(3)
-
-    async def repair(self) -> None:
-        """Find the replica damaged, and run what follows."""
-        repairs = repairs_of(self, self)
-        repairs.damaged(cast(HostedReplica, self.hosted), Damage.DIVERGED, "rows are lost")
-        await self.finish()
-
-    async def finish(self) -> None:
-        """Run the work that was started."""
-        with patch("asyncio.sleep", self.sleep):
-            for work in self._work:
-                await work
+def node_with_follower(peers):
+    """Return a node and its replica, which has applied a schema and one item."""
+    node = LoneNode(transport=peers)
+    hosted = node.follower()
+    receive(hosted, *[entry.payload for entry in leader_with_an_item().log[1:]])
+    node.write_log()
+    return node, hosted
 
 
 @pytest.mark.parametrize("at", range(1, 4))
-async def test_a_replica_may_be_dropped_in_every_step_of_its_repair(at: int) -> None:
-    node = Node(at)
-    await node.repair()
-    assert node.asked == [902, 903][:at]
+@in_virtual_time
+async def test_a_replica_may_be_dropped_in_every_step_of_its_repair(at, peers):
+    """The steps are the request to each peer, and the pause before the next round."""
+    node, hosted = node_with_follower(peers)
+
+    def drop_in_turn():
+        if len(peers.asked) != at:
+            return Reply.NONE
+        node.drop(hosted)
+        return Reply.PREPARING
+
+    peers.on_request = drop_in_turn
+    node.upkeep.repairs.damaged(hosted, Damage.DIVERGED, "rows are lost")
+    await node.run_for(RETRY_INTERVAL_S / 2)
+    if at == 3:
+        node.drop(hosted)
+    await node.run_for(10 * RETRY_INTERVAL_S)
+    assert peers.asked == [2, 3][:at]
 
 
-async def test_a_replica_may_be_dropped_while_its_repair_waits_for_its_turn() -> None:
-    node = Node(at=9)
-    node.hosted.replica.lacks_state, node.hosted.replica.first_position = False, 1
-    node.all = lambda *_: [SimpleNamespace(is_installed=bool)]
-    repairs_of(node, node).damaged(node.hosted, Damage.STORE, "rows are lost")
-    turn = asyncio.sleep(0)
-    async with node.bulk:
-        repair = asyncio.create_task(node.finish())
-        await turn
-        node.hosted.dropped = True
-    await repair
-    assert node.asked == []
+@in_virtual_time
+async def test_a_replica_may_be_dropped_while_its_repair_waits_for_its_turn(peers):
+    node, hosted = node_with_follower(peers)
+    node.tasks.essential(node.flusher.run())
+    assert await node.snapshots.copier.take(hosted)
+    async with node.snapshots.copier.bulk:
+        node.upkeep.repairs.damaged(hosted, Damage.STORE, "rows are lost")
+        await node.run_for(RETRY_INTERVAL_S)
+        node.drop(hosted)
+    await node.run_for(10 * RETRY_INTERVAL_S)
+    assert peers.asked == []
 
 
-async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used() -> None:
+@in_virtual_time
+async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used(peers, monkeypatch):
     """The log was trimmed while the state was made, and the node would have ended."""
-    node = Node(at=9)
-    hosted, done = node.hosted, []
-    hosted.replica.lacks_state, hosted.replica.first_position = False, 1
-
-    def open_empty() -> None:
-        hosted.replica.first_position = 42
-
-    async def mend(_: HostedReplica, source: int) -> bool:
-        hosted.health = WHOLE
-        done.append(f"mended from {source}")
-        return True
-
-    restoration = SimpleNamespace(open_empty=open_empty, discard=lambda: done.append("discarded"))
-    fakes: Any = SimpleNamespace(
-        all=lambda *_: [],
-        restore=lambda *_: restoration,
-        bulk=asyncio.Lock(),
-        mend=mend,
-        run=node.run,
-    )
-    repairs_of(node, fakes).damaged(cast(HostedReplica, hosted), Damage.STORE, "rows are lost")
-    await node.finish()
-    assert done == ["discarded", "mended from 902"]
+    node, hosted = node_with_follower(peers)
+    discarded = []
+    monkeypatch.setattr(MemoryRestoration, "open_empty", lambda _: hosted.replica.snapshots.trimmed(3))
+    monkeypatch.setattr(MemoryRestoration, "discard", lambda _: discarded.append(list(peers.asked)))
+    node.upkeep.repairs.damaged(hosted, Damage.STORE, "rows are lost")
+    await node.run_for(RETRY_INTERVAL_S / 2)
+    assert discarded == [[]], "it is discarded before the peers are asked"
+    assert peers.asked == [2, 3]
+    assert hosted.store.applied().items == 1
 
 
-@pytest.mark.parametrize(("fails", "asked"), [(3, []), (12, [902, 903])])
-async def test_a_replica_goes_on_once_the_disk_reads_its_log_again(fails: int, asked: list[int]) -> None:
+@pytest.mark.parametrize(("failing_s", "asked"), [(UNREADABLE_TIMEOUT_S - 1, []), (UNREADABLE_TIMEOUT_S + 2, [2, 3])])
+@in_virtual_time
+async def test_a_replica_goes_on_once_the_disk_reads_its_log_again(failing_s, asked, peers):
     """Nobody else may have applied as much, or have a state at all."""
-    node, done = Node(at=9), []
-    hosted: Any = node.hosted
-    hosted.replica.lacks_state, hosted.replica.first_position, hosted.replica.commit = True, 40, 60
-    hosted.partition = SimpleNamespace(applied=SimpleNamespace(position=50))
-    hosted.lose_state = lambda: None
+    node, hosted = node_with_follower(peers)
+    hosted.applying.paused = True
+    receive(hosted, leader_with_an_item().put(item("b", 1)).payload)
+    node.write_log()
 
-    def state_restored() -> None:
-        done.append("restored")
-        hosted.health = WHOLE
+    def fail(*_):
+        raise OSError(errno.EIO, "the disk fails")
 
-    hosted.state_restored = state_restored
-    unreadable = LogUnreadable(3, 0, "the disk fails")
-
-    async def read_log(partition: int, first_position: int, _: int) -> tuple[()]:
-        done.append(f"reads {partition} from {first_position}")
-        if len(done) < fails:
-            raise unreadable
-        return ()
-
-    host: Any = node
-    host.read, host.add = read_log, lambda _: None
-    repairs_of(host, host).log_damaged(hosted, unreadable)
-    await node.finish()
-    assert done == [*["reads 7 from 51"] * fails, "restored"]
-    assert node.asked == asked, "the others are asked when it takes long"
+    node.disk.fault = fail
+    node.tasks.essential(node.applier.run())
+    node.upkeep.repairs.log_damaged(hosted, LogUnreadable(1, 0, "the disk fails"))
+    await node.run_for(failing_s)
+    assert hosted.replica.lacks_state
+    node.disk.fault = None
+    await node.run_for(2)
+    assert hosted.health == WHOLE
+    assert hosted.store.applied().items == 2
+    assert peers.asked == asked, "the others are asked when it takes long"
 
 
-async def test_the_start_and_the_end_of_a_fetch_are_reported():
-    node, asked_at_touch = Node(at=1), []
-    node.hosted.touch = lambda: asked_at_touch.append(list(node.asked))
-    await node.repair()
-    assert asked_at_touch == [[], [902]]
+@in_virtual_time
+async def test_the_start_and_the_end_of_a_fetch_are_reported(peers):
+    node, hosted = node_with_follower(peers)
+    node.upkeep.repairs.damaged(hosted, Damage.DIVERGED, "rows are lost")
+    before = hosted.steps
+    events = []
+    peers.on_request = lambda: events.append(hosted.steps - before)
+    await node.run_for(RETRY_INTERVAL_S / 2)
+    assert events == [1, 3], "the first fetch starts; then it ends, and the second starts"

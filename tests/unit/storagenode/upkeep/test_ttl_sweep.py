@@ -1,30 +1,42 @@
 """The TTL sweep spares a just-written item once."""
 
-from types import SimpleNamespace
+import asyncio
 
 import pytest
 
-from tests.support.samples.partition import Leader, key, put
+from tests.support.builders.node import LoneNode, commit
+from tests.support.builders.writes import HostedLeader
+from tests.support.samples.partition import put
 from tests.support.samples.schemas import NOW, TTL, expiring
-from trizone.storagenode.replicas.directory import ReplicaDirectory
-from trizone.storagenode.upkeep.ttl import TimeToLive
+from tests.support.simulated.machine import START_OF_TIME, SimulatedClock
+from tests.support.simulated.virtual_time import in_virtual_time
+
+
+async def _keep_committing(hosted):
+    while True:
+        await asyncio.sleep(0.001)
+        commit(hosted)
 
 
 @pytest.mark.parametrize("rewritten", [False, True])
-async def test_an_item_written_already_expired_survives_exactly_one_sweep(rewritten, monkeypatch):
-    leader, expired = Leader(table=TTL), []
-    hosted = SimpleNamespace(partition=leader.partition, partition_id=1, store=leader.store, owns_keys=True)
-    monkeypatch.setattr("trizone.storagenode.upkeep.ttl._expire", lambda _, keys, _now: expired.extend(keys))
-    sweeper = TimeToLive(SimpleNamespace(wall=lambda: NOW), ReplicaDirectory(), 1.0)
+@in_virtual_time
+async def test_an_item_written_already_expired_survives_exactly_one_sweep(rewritten):
+    node = LoneNode(clock=SimulatedClock(skew=NOW - START_OF_TIME), ttl_sweep_interval=1.0)
+    hosted = node.leader(table=TTL)
+    leader = HostedLeader(hosted)
+    node.tasks.essential(_keep_committing(hosted))
     leader.decide(put(expiring(1, NOW - 60), operation_id=1000), (NOW - 5) * 1000)
     leader.put(expiring(2, NOW - 60))
     leader.apply()
 
-    await sweeper.sweep(hosted)
-    assert expired == [key("a", 1)]
+    await node.upkeep.expiry.sweep(hosted)
+    leader.apply()
+    assert leader.get("a", 1) is None
+    assert leader.get("a", 2) is not None
 
     if rewritten:
         leader.put(expiring(2, NOW - 30))
         leader.apply()
-    await sweeper.sweep(hosted)
-    assert key("a", 2) in expired
+    await node.upkeep.expiry.sweep(hosted)
+    leader.apply()
+    assert leader.get("a", 2) is None
