@@ -53,13 +53,6 @@ FIRST_NUMBER = 1_000_000_000
 _log = logging.getLogger(__name__)
 
 
-class Unobserved:
-    """The `Observer` of a gateway without metrics."""
-
-    def answered(self, operation: str, table: str, status: int, error: str, seconds: float) -> None:
-        """Do nothing."""
-
-
 class FaultInjector(Protocol):
     """The gateway's hook for injected faults. `active` is true while a fault may affect requests."""
 
@@ -87,8 +80,8 @@ class Gateway:
         context: RequestContext,
         *,
         guard: Guard | None = None,
-        observer: Observer | None = None,
-        faults: FaultInjector | None = None,
+        observer: Observer,
+        faults: FaultInjector,
         admin_routes: Sequence[AdminRoute] = (),
         amend_plain: Callable[[HttpRequest, HttpResponse], HttpResponse] | None = None,
     ) -> None:
@@ -102,7 +95,7 @@ class Gateway:
         self.executor, self.clock = context.executor, context.clock
         self.arns = Arns(context.region, context.account_id)
         self.guard = guard
-        self.observer: Observer = observer or Unobserved()
+        self.observer = observer
         self._faults = faults
         self._admin_routes = (
             *admin_routes,
@@ -146,8 +139,8 @@ class Gateway:
             handler.context = self._context_of(received, operation, account, caller)
             if (self.feed.watched or self.usage.watched) and operation.spec.members is not None:
                 handler.context.executor = CallTap(self.executor)  # observes the calls, for the feeds
-            if (faults := self._faults) is not None and faults.active:
-                handler.plan = faults.wrap(operation, handler, may_be_retry(received.headers))
+            if self._faults.active:
+                handler.plan = self._faults.wrap(operation, handler, may_be_retry(received.headers))
             else:
                 handler.plan = operation.spec.plan
             self._run(handler.make_plan(), handler)
@@ -172,7 +165,7 @@ class Gateway:
         handler = InternalRequestHandler(self, received, self.clock.boottime(), lambda _: None)
         handler.operation, handler.name = operation, operation.name
         handler.plan, handler.body = operation.spec.plan, body
-        if self._faults is not None and self._faults.active:
+        if self._faults.active:
             handler.plan = self._faults.wrap_internal(operation)
         handler.context = self._context_of(received, operation, caller.access_key if caller else "", caller)
         handler.context.fixed_id, handler.context.is_rollback = fixed_id, is_rollback

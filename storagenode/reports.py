@@ -68,11 +68,11 @@ class Reports:
         place: Callable[[], NodePlace],
         catalog: LocalCatalog,
         propagation: Propagation,
-        cpu: Callable[[], CpuUse] = CpuUse,
-        is_encrypted: Callable[[], bool] = lambda: False,
+        cpu: Callable[[], CpuUse],
+        is_encrypted: Callable[[], bool],
         *,
-        has_key_service: bool = False,
-        stamp: Callable[[], bytes] = bytes,
+        has_key_service: bool,
+        stamp: Callable[[], bytes],
     ) -> None:
         self._stamp = stamp
         self._is_encrypted, self._has_key_service = is_encrypted, has_key_service

@@ -26,8 +26,8 @@ class Feeds:
         parts: NodeParts,
         requests: Executor,
         report: Callable[[], None],
-        is_busy: Callable[[], bool] = lambda: False,
-        is_low_on_space: Callable[[HostedReplica], bool] = lambda _: False,
+        is_busy: Callable[[], bool],
+        is_low_on_space: Callable[[HostedReplica], bool],
     ) -> None:
         settings, clock, replicas = parts.settings, parts.clock, parts.replicas.__iter__
         self.loop = ReaderLoop(clock, replicas, requests, report, is_busy)

@@ -31,7 +31,7 @@ BACKLOG: Final = 32
 class Applier:
     """Applies one replica at a time, yielding to the event loop in between."""
 
-    def __init__(self, has_ample_space: Callable[[], bool] = lambda: False) -> None:
+    def __init__(self, has_ample_space: Callable[[], bool]) -> None:
         """Replicas await their turn only while `has_ample_space()`: on a full disk, unapplied entries block reads."""
         self._has_ample_space = has_ample_space
         self._gathering: dict[HostedReplica, int] = {}  # with the pass that must take each, oldest first

@@ -49,7 +49,8 @@ class Flusher:
         executor: BlockingExecutor,
         clock: Clock,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
-        witness: Witness | None = None,
+        *,
+        witness: Witness,
     ) -> None:
         self._witness = witness
         self._log = log
@@ -145,7 +146,7 @@ class Flusher:
         while left > 0:  # one batch, unless more waits than a batch may hold
             batch = self._log.take()
             self._started_at = began = self._clock.boottime()
-            if self._witness is not None and self._witness.has_heard_votes:
+            if self._witness.has_heard_votes:
                 await asyncio.gather(self._write(batch), self._witness.save_votes())
             else:
                 await self._write(batch)
@@ -182,9 +183,9 @@ class Flusher:
     def _write_and_count(self, batch: Batch) -> None:
         """Write and sync a batch, then record the new count of flushes. Runs on the executor's thread."""
         self._log.write(batch)
-        if (witness := self._witness) is not None:
-            witness.roll_call.flushes += 1
-            witness.mark(witness.roll_call.flushes)
+        witness = self._witness
+        witness.roll_call.flushes += 1
+        witness.mark(witness.roll_call.flushes)
 
     async def _trim(self) -> None:
         if self._floor is None:

@@ -18,7 +18,7 @@ from trizone.storagenode.snapshots.trimmer import LogTrimmer
 class Snapshots:
     """Copying slows down while the log is written, `requests` rises, or `is_busy`. The node runs `loops`."""
 
-    def __init__(self, parts: NodeParts, is_busy: Callable[[], bool], requests: Callable[[], int] = lambda: 0) -> None:
+    def __init__(self, parts: NodeParts, is_busy: Callable[[], bool], requests: Callable[[], int]) -> None:
         self.trimmer = LogTrimmer(parts)
         rate = parts.settings.snapshot_bytes_per_second
         writing, serving = LoadDetector(parts.clock, lambda: parts.flusher.flushes), LoadDetector(parts.clock, requests)

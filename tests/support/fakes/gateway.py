@@ -9,15 +9,19 @@ from msgspec.structs import replace
 
 from tests.support.builders.router import request_context
 from tests.support.fakes.router_plans import PlanCatalog
+from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.router.access.permissions import on_table
-from trizone.router.api import OperationSpec
+from trizone.router.api import OperationSpec, operations_by_name
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.apis.registry import APIS
 from trizone.router.apis.streams import STREAMS
 from trizone.router.context import RequestContext
+from trizone.router.faults.api import RouterFaults
 from trizone.router.gateway import Gateway
+from trizone.router.metrics import RequestMetrics
 from trizone.router.plan import Call, Immediate, Plan
 
 HTTP_WORDS = [
@@ -55,7 +59,12 @@ def with_plans(api, plans):
 
 
 def gateway_of(apis=APIS, *, observer=None, admin_routes=(), **context) -> Gateway:
-    return Gateway(apis, request_context(**context), observer=observer, admin_routes=admin_routes)
+    """Build a gateway with metrics and no active fault. `context` is for `request_context`."""
+    built = request_context(**context)
+    transport = MemoryTransport(MemoryNetwork())
+    agent = FaultAgent(built.settings, transport)
+    faults = RouterFaults(agent, built.catalog, built.executor, operations_by_name(apis), built.clock, transport)
+    return Gateway(apis, built, observer=observer or RequestMetrics(), faults=faults, admin_routes=admin_routes)
 
 
 class NoNodes:

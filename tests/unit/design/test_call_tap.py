@@ -6,6 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from tests.support.builders.router import request_context
+from tests.support.fakes.router import table
+from tests.support.operations import OPERATIONS
 from trizone.cluster.monitoring.slow_log import LINES_PER_SECOND
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
@@ -17,7 +20,7 @@ LARGE = b"x" * 100_000
 def tapped(operations, reply):
     tap, results = CallTap(Mock(submit=lambda _, done: done(reply))), []
     for operation in operations:
-        tap.submit(Call(Mock(internal=""), b"key", operation), results.append)
+        tap.submit(Call(table(), b"key", operation), results.append)
     assert [each is reply for each in results] == [True] * len(operations)
     return tap.replies
 
@@ -43,9 +46,11 @@ def test_a_transaction_leaves_only_its_last_attempt():
 
 def test_failures_to_measure_are_logged_a_few_a_second(monkeypatch, caplog):
     monkeypatch.setattr("trizone.router.admin.table_accesses.accesses_of", Mock(side_effect=KeyError))
-    feed, context = Mock(), Mock(executor=CallTap(Mock()))
-    context.clock.boottime.side_effect = [1.0] * 100 + [2.0]
-    for _ in range(101):
-        record_usage(feed, Mock(), {}, context, "")
+    feed = Mock()
+    context = request_context()
+    context.executor = CallTap(context.executor)
+    for now in [1.0] * 100 + [2.0]:
+        context.clock.now = now
+        record_usage(feed, OPERATIONS["GetItem"], {}, context, "")
     assert [each.exc_info[0] for each in caplog.records] == [KeyError] * (LINES_PER_SECOND + 1)
     assert (caplog.records[-1].omitted, feed.record.call_count) == (100 - LINES_PER_SECOND, 101)
