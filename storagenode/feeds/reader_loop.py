@@ -88,7 +88,7 @@ class ReaderLoop:
         replicas: Callable[[], Iterable[HostedReplica]],
         requests: Executor,
         report: Callable[[], None],
-        is_busy: Callable[[], bool] = lambda: False,
+        is_busy: Callable[[], bool],
     ) -> None:
         self._is_busy = is_busy
         self._last_fill_step_at = -inf

@@ -8,7 +8,10 @@ import pytest
 
 from tests.support.sources import ROOT, python_files
 
-FOLDERS = ("tests/unit/", "tests/property/", "tests/fuzz/", "tests/support/fakes/")
+BUILDERS = ("tests/support/builders/", "tests/simulation/harness/cluster.py")
+OF_OTHER_SERVICES = ("tests/simulation/archive/test_archive.py", "tests/simulation/regions/test_journal_owners.py")
+"""These fake auto-admin's catalog and the replicator's context, which the signs cannot tell from a router's."""
+EXEMPT = (*BUILDERS, *OF_OTHER_SERVICES, "tests/tidy/")
 _LOOSE = r"\b(SimpleNamespace|\w*Mock|create_autospec)\("
 _REAL = r"(HostedReplica|NodeParts|ReplicaContext|StorageNode|RequestContext|JobContext)\b"
 SIGNS = {
@@ -28,7 +31,7 @@ def _signs_in(text: str) -> list[str]:
 
 
 def test_no_test_makes_a_stand_in_for_a_node_or_a_router() -> None:
-    paths = [path for path in python_files("tests") if path.startswith(FOLDERS)]
+    paths = [path for path in python_files("tests") if not path.startswith(EXEMPT)]
     found = {path: signs for path in paths if (signs := _signs_in((ROOT / path).read_text("utf-8")))}
     assert not found, "use LoneNode or request_context from tests/support/builders/"
 

@@ -13,7 +13,6 @@ from botocore.exceptions import ClientError
 from tests.support.launching import eventually
 from trizone import Cluster
 
-SECONDS_MAX = 20.0
 FIVE_YEARS_AND_A_DAY = (5 * 365 + 2) * 86_400
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from base64 import b64encode
-from types import SimpleNamespace
 
 from tests.simulation.archive.stories import problems, run, watch
 from tests.simulation.harness.keys import DEFAULT_KEY, OTHER_KEYS
 from tests.simulation.scenarios.histories import TABLE
+from tests.support.builders.router import request_context
 from tests.support.encrypted_tables import under
 from tests.support.simulated.machine import SeededRandom
 from trizone.autoadmin.archive import stack_archiver
@@ -23,7 +23,7 @@ async def store_stacks(copy, **bodies):
     """Write the rows as a router does. The archive does not look into them."""
     router, random = copy.cluster.routers[0], SeededRandom(next(copy.world.numbers))
     parts = {"catalog": router.router.catalog, "executor": router.router.executor}
-    rows = InternalRows(SimpleNamespace(**parts, clock=copy.world.clock, random=random), STACKS, "group", STACKS)
+    rows = InternalRows(request_context(**parts, clock=copy.world.clock, random=random), STACKS, "group", STACKS)
 
     async def write():
         await rows.create_table(Feature.STACKS)

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from tests.simulation.archive.stories import DAY_S, context_of, folder_of, problems, restored, run, watch
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
+from tests.support.builders.router import OfflineCatalog, request_context
 from tests.support.simulated.objects import MemoryObjectStore
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.context import UPLOAD_WAIT_MAX_S, ArchiverContext
@@ -269,6 +270,10 @@ def test_a_table_in_a_slow_archive_can_be_deleted(monkeypatch, slow):
     run(story)
 
 
+def context_with(storage, copy):
+    return request_context(catalog=OfflineCatalog(copy.topology), clock=copy.world.clock, storage=storage)
+
+
 @pytest.mark.parametrize("archive", ["shared", "own"])
 def test_a_restore_from_another_region_never_chooses_between_histories(archive):
     async def story(copy, _):
@@ -278,7 +283,7 @@ def test_a_restore_from_another_region_never_chooses_between_histories(archive):
         await copy.note_moment()
         catalog, stores = copy_of(copy.topology, 0, "far"), {"": MemoryObjectStore(), "far": MemoryObjectStore()}
         storage = SimpleNamespace(archive_of=stores.get)
-        region = OtherRegion("far", SimpleNamespace(storage=storage, catalog=copy, clock=copy.world.clock))
+        region = OtherRegion("far", context_with(storage, copy))
         for store in stores.values():
             await add(store, "original", 0)
         assert (await region.window("arn", TABLE, None))[0].name == TABLE
@@ -295,7 +300,7 @@ def test_a_history_without_a_catalog_does_not_leave_another_region_to_its_test_c
         await copy.note_moment()
         store, catalog = MemoryObjectStore(), replace(copy_of(copy.topology, 0, "far"), root="test-copy")
         storage = SimpleNamespace(archive_of={"": store}.get)
-        region = OtherRegion("far", SimpleNamespace(storage=storage, catalog=copy, clock=copy.world.clock))
+        region = OtherRegion("far", context_with(storage, copy))
         store.objects[latest_keys("test-copy")[0]] = encode_document(catalog)
         if fault == "damaged":
             store.objects.update(dict.fromkeys(latest_keys("original"), b"?"))

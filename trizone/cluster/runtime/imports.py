@@ -60,8 +60,8 @@ def without_garbage_collection() -> Iterator[None]:
         yield
     finally:
         # Freezing and unfreezing moves all objects to the oldest generation without examining them. It is skipped if
-        # other code has frozen objects, because `unfreeze` would release those too. Counting them visits each one, which
-        # is only worthwhile if a collection is due.
+        # other code has frozen objects, because `unfreeze` would release those too. Counting them visits each one,
+        # which is only worthwhile if a collection is due.
         if gc.get_count()[0] > gc.get_threshold()[0] and not gc.get_freeze_count():
             gc.freeze()
             gc.unfreeze()
