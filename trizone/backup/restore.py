@@ -61,7 +61,7 @@ from trizone.errors import ClientError, CommandError
 from trizone.local.progress import ProgressCallback, ignore_progress
 from trizone.local.terminal import counted
 from trizone.router.stacks.model import Stack
-from trizone.router.tables.stream_definitions import new_stream
+from trizone.router.tables.stream_definitions import new_stream, with_shard_format
 
 T = TypeVar("T")
 JOBS_AT_ONCE = 32
@@ -176,7 +176,10 @@ def _definitions(entry: CatalogFile, at: int | None, topology: Topology, transla
     translation.labels |= {
         (each.name, each.stream.label): label_at(began[each.table_id]) for each in tables if each.stream
     }
-    return {each.name: _definition(each, began[each.table_id], translation) for each in tables}
+    return {
+        each.name: with_shard_format(_definition(each, began[each.table_id], translation), None, topology)
+        for each in tables
+    }
 
 
 async def _add_feeds(
@@ -309,7 +312,7 @@ def _definition(table: Table, began: float, translation: Translation) -> Table:
         attached = (
             {stream.label: replace(kept, resource_policy=translation.apply(kept.resource_policy))} if kept else {}
         )
-        new = replace(new, streams=(replace(stream, dated_shards=True, exact_ends=True),), stream_attachments=attached)
+        new = replace(new, streams=(stream,), stream_attachments=attached)
     regions = {"": "", translation.former.region: translation.present.region}
     own = (each for each in table.scaling if each.dimension.region in regions)
     return replace(

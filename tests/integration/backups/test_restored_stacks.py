@@ -333,3 +333,15 @@ def test_auto_admin_relays_no_call_for_a_users_table_and_an_unfinished_upgrade_i
         client.delete_table(TableName="orders")
         states = {kind: each["state"] for (kind, _), each in site.restore("nightly", code=1).items()}
         assert states == {"table": "restored", "mapping": "failed", "stack": "failed"}
+
+
+@pytest.mark.parametrize(("level", "has_exact_ends"), [(32, False), (33, True)])
+def test_a_restored_stream_has_exact_ends_only_if_the_feature_level_allows_them(site, level, has_exact_ends):
+    with site.cluster("held", "--set", f"feature_level_max={level}") as client:
+        site.deploy("shop", Orders=samples.table(TableName="orders", **samples.STREAM))
+        site.command("cluster", "backup", "nightly")
+        site.command("stack", "delete", "shop")
+        eventually(lambda: not client.list_tables()["TableNames"])
+        site.restore("nightly")
+        stream = connect(site.folder / "held").with_admin(lambda admin: admin.topology()).table_named("orders").stream
+        assert (stream.dated_shards, stream.exact_ends) == (True, has_exact_ends)
