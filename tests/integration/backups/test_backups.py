@@ -36,7 +36,9 @@ def archive(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def client(archive):
-    with Cluster(settings={"archive": archive.as_uri(), "incremental_export_seconds_min": 0}) as cluster:
+    with Cluster(
+        settings={"archive": archive.as_uri(), "incremental_export_seconds_min": 0}, lazy_partitions=False
+    ) as cluster:
         yield cluster.client()
 
 

@@ -116,7 +116,7 @@ def settings():
 
 @pytest.fixture(scope="module")
 def client(settings):
-    with Cluster(settings=settings) as cluster:
+    with Cluster(settings=settings, lazy_partitions=False) as cluster:
         yield cluster.client()
 
 

@@ -28,7 +28,7 @@ from trizone.router.transfers.export_writer import ExportState, ExportWriter
 
 @pytest.fixture(scope="module")
 def client():
-    with Cluster(credentials=("key", "secret")) as cluster:
+    with Cluster(credentials=("key", "secret"), lazy_partitions=False) as cluster:
         yield cluster.client()
 
 

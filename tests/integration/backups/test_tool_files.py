@@ -21,7 +21,7 @@ from trizone.loading.seeding import SeedClient, load_seed
 
 @pytest.fixture(scope="module")
 def client():
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         yield cluster.client()
 
 

@@ -30,7 +30,10 @@ def archive(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def client(archive):
-    with pytest.MonkeyPatch.context() as patch, Cluster(settings={"archive": archive.as_uri()}) as cluster:
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        Cluster(settings={"archive": archive.as_uri()}, lazy_partitions=False) as cluster,
+    ):
         patch.setattr("trizone.router.transfers.import_jobs.IMPORT_MIN_S", 0)
         yield cluster.client()
 
