@@ -6,6 +6,7 @@ Invariants:
 - A stack is one row, saved by compare-and-set before each request, so only one router runs an operation on it.
 - What cannot be undone comes last (`stages.py`), and old tables are deleted only after everything else has succeeded.
 - A rollback returns to the state that was observed before the change, and never deletes a table that it has adopted.
+- Only one stack may delete a table, also while another takes it over from a nested stack (`takeover.py`).
 - Nobody resumes an interrupted operation. The next one plans from the stack's records.
 
 Read `model.py` first, then `planning.py` and `deployment.py`.

@@ -39,7 +39,8 @@ def adopted(stack: Stack, new: StackResource, site: Site, *, is_replacement: boo
     if len(chosen) > 1:
         names = ", ".join(each.name for each in chosen[:10])
         raise PropertyError(f"Several tables could be adopted: {names}. Give the TableName of one of them.")
-    return _record(new, chosen[0], site)
+    check_unowned(chosen[0].name, chosen[0].table_id, site.adoption.owners)
+    return adoption_record(new, chosen[0], site)
 
 
 def namesakes(stack: Stack, new: StackResource, site: Site) -> list[Table]:
@@ -65,10 +66,9 @@ def check_unowned(name: str, table_id: str, owners: Mapping[str, str]) -> None:
         raise PropertyError(f"The table {name} belongs to the stack {owner}, so it cannot be adopted.")
 
 
-def _record(new: StackResource, table: Table, site: Site) -> StackResource:
+def adoption_record(new: StackResource, table: Table, site: Site) -> StackResource:
     """Treat the adoption as an update from the table as it is. What the template does not mention stays."""
     wanted = new.definition
-    check_unowned(table.name, table.table_id, site.adoption.owners)
     site.dry_run("CreateTable", create_request(table.name, wanted), None)  # the comparison needs a valid definition
     if differing := _mismatch(new, table):
         raise PropertyError(

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from trizone.router.scaling.names import derived_id
 from trizone.router.stacks.calls import run_in_thread
-from trizone.router.stacks.mapping_provider import live_options
+from trizone.router.stacks.mapping_provider import live_options, rewound_mapping
 from trizone.router.stacks.model import (
     REVIEW,
     TABLE_TYPES,
@@ -25,13 +25,13 @@ from trizone.router.stacks.model import (
     StackInput,
     StackPlan,
     StackResource,
+    is_same,
 )
 from trizone.router.stacks.operation import StackOperation, StepFailedError, summary
 from trizone.router.stacks.planning import (
     PROVIDERS,
     Decision,
     decide,
-    is_same,
     obsolete,
     outputs_of,
     redefined,
@@ -39,6 +39,7 @@ from trizone.router.stacks.planning import (
 )
 from trizone.router.stacks.stages import IRREVERSIBLE, Stage
 from trizone.router.stacks.table_provider import FUTURE_LABEL, awaits_stream, own_table, succeeding_destination
+from trizone.router.stacks.takeover import taken_parts
 from trizone.router.triggers.kinesis_destinations import blocking_reason
 from trizone.templates.kinds import MAPPING, REPLICA
 from trizone.templates.stack import StackTemplate
@@ -63,7 +64,8 @@ class StackDeployment:
     """One creation or update of a stack.
 
     Nothing that existed before is deleted until everything else has succeeded, so a rollback loses no items. The
-    exception is a scaling policy that `collides` with its replacement, which a rollback makes again.
+    exceptions are a scaling policy that `collides` with its replacement and a rewound mapping, which a rollback makes
+    again.
     """
 
     def __init__(self, operation: StackOperation, order: DeploymentOrder) -> None:
@@ -75,6 +77,7 @@ class StackDeployment:
         self._before: dict[str, Definition] = {}  # by logical id: how each of them was, if it existed
         self._waiting: list[StackResource] = []  # those that need a stream which the stage STREAMS enables
         self._rerouted: set[str] = set()  # the logical ids of tables whose active Kinesis destination is replaced
+        self._rewound: set[str] = set()  # the UUIDs of the mappings that have made way for their replacements
         self._lasting: list[str] = []  # a sentence on each change that was made and cannot be undone
 
     async def begin(self) -> bool:
@@ -121,7 +124,33 @@ class StackDeployment:
             if stage is Stage.STREAMS:
                 await self._catch_up()
         for each in self._decisions:
+            await self._rewind(each.resource)
+        if self._calls.adoption.nested:
+            await self._take_over()
+        for each in self._decisions:
             self._complete(each.resource)
+
+    async def _rewind(self, new: StackResource) -> None:
+        """Create a mapping whose predecessor must go first. This follows all stages, because its position is lost."""
+        if (old := rewound_mapping(self._stack, new, self._calls.site())) is None:
+            return
+        await self._operation.remove(old)
+        self._rewound.add(old.fixed_id)
+        self._lasting.append(f"{new.logical_id}: The mapping has lost its position in the stream.")
+        await self._run_stage(new, Stage.MAPPINGS)
+
+    async def _take_over(self) -> None:
+        """Make the parents forget what this stack has adopted from their nested stacks."""
+        site = self._calls.site()
+        template = self._order.template
+        resources = {name: self._stack.resources[name] for name in template.resources}
+        outputs = await run_in_thread(partial(outputs_of, template, values_of(resources, site)))
+        for parts in taken_parts(site, resources.values(), [each.export for each in outputs]):
+            await self._operation.take_over(parts)
+        for each in resources.values():
+            if each.is_adopting and not PROVIDERS[each.type].exists(each, self._calls.site()):
+                self._operation.report("IMPORT_FAILED", f"{each.physical_id} was deleted meanwhile.", each)
+                raise StepFailedError(each)
 
     async def _check_last_stages(self) -> None:
         """Raise StepFailedError for a missing permission, a protected replica or an unusable Kinesis stream.
@@ -187,7 +216,8 @@ class StackDeployment:
         stack.resources[logical_id] = resource
         self._decisions.append(decided[0])
         operation.report(f"{'IMPORT' if adopts else 'UPDATE' if old else 'CREATE'}_IN_PROGRESS", "", resource)
-        if resource.is_adopting:  # before it is observed, or else a rollback would undo the other stack's changes
+        # A table is claimed before it is observed, or else a rollback would undo the other stack's changes.
+        if resource.is_adopting and resource.type in TABLE_TYPES:
             await operation.attempt(resource, _verb(resource), operation.claim(resource))
         if (before := PROVIDERS[resource.type].observe(resource, site)) is not None:
             self._before[logical_id] = before
@@ -210,6 +240,8 @@ class StackDeployment:
     async def _run_stage(self, resource: StackResource, stage: Stage, *, is_undoing: bool = False) -> None:
         if resource.type == REPLICA and not is_undoing and resource in self._waiting:
             return
+        if stage is Stage.MAPPINGS and rewound_mapping(self._stack, resource, self._calls.site()):
+            return  # `_rewind` runs it
         operation, provider = self._operation, PROVIDERS[resource.type]
         before = None if is_undoing else self._before.get(resource.logical_id)
         verb, steps = _verb(resource), provider.steps(resource, stage)
@@ -294,7 +326,7 @@ class StackDeployment:
         resource, site = decision.resource, self._calls.site()
         if resource.logical_id in self._before:  # a target or policy that the stack has taken over, or renamed
             await self._restore(resource)
-            self._operation.forget(resource)
+            self._stack.forget(resource)
             return
         retains = decision.old is None and resource.deletion_policy == "Retain" and self._order.retains_on_create
         retains = retains and PROVIDERS[resource.type].exists(resource, site)
@@ -316,7 +348,7 @@ class StackDeployment:
             await self._restore(resource)
             self._stack.resources[old.logical_id] = old
             self._operation.report("UPDATE_COMPLETE", "", old)
-        elif PROVIDERS[old.type].collides(old.definition, resource.definition):
+        elif old.fixed_id in self._rewound or PROVIDERS[old.type].collides(old.definition, resource.definition):
             await self._converge(old)
             self._complete(old)
         else:

@@ -3,22 +3,25 @@
 # ruff: noqa: ARG002 - the providers share one interface
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from functools import partial
 from typing import Final
 
 from trizone.cluster.catalog.mappings import MAPPINGS
+from trizone.dynamo.strict import StrictRule
 from trizone.router.access.permissions import Arns
-from trizone.router.stacks.model import Definition, PropertyError, StackResource
+from trizone.router.stacks.model import Definition, PropertyError, Stack, StackResource
 from trizone.router.stacks.properties import MAPPING_PROPERTIES, conform
 from trizone.router.stacks.provider import Provider, Site, Step
 from trizone.router.stacks.stages import Stage
 from trizone.router.stacks.table_definition import tags_by_key
 from trizone.router.stacks.table_requests import Requests
 from trizone.router.triggers import mapping_options as options
+from trizone.templates.kinds import MAPPING
 
 _DEFAULTS: Final = {
     "FunctionName": "",
+    "StartingPosition": "LATEST",
     "Enabled": True,
     "BatchSize": 100,
     "BisectBatchOnFunctionError": False,
@@ -53,14 +56,12 @@ class MappingProvider(Provider):
         return MAPPINGS.get(site.topology.records, resource.fixed_id) is not None
 
     def replaces(self, old: StackResource, new: Definition) -> bool:
-        is_moved = old.definition["StartingPosition"] != new["StartingPosition"]
-        if is_moved and all(old.definition[name] == new[name] for name in ("EventSourceArn", "FunctionName")):
-            raise PropertyError(
-                "A mapping of this stream and function already exists, and its StartingPosition cannot change. To "
-                "start over without its waiting records, remove it in one update, and add it in the next.",
-                "StartingPosition",
-            )
-        return bool(is_moved or old.definition["EventSourceArn"] != new["EventSourceArn"])
+        if old.definition["EventSourceArn"] != new["EventSourceArn"]:
+            return True
+        if old.definition["StartingPosition"] == new["StartingPosition"]:
+            return False
+        # A new mapping at LATEST would differ from the old one only by lacking its waiting records.
+        return bool(new["StartingPosition"] != "LATEST" or old.definition["FunctionName"] != new["FunctionName"])
 
     def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:
         return _arn(resource, site) if name == "EventSourceMappingArn" else super().attribute(resource, name, site)
@@ -105,13 +106,44 @@ def live_options(resource: StackResource, site: Site) -> Definition:
     return {name: shown.get(name, {}) for name in _DEFAULTS}
 
 
-def duplicates(resources: Iterable[StackResource], site: Site) -> Iterator[tuple[str, str]]:
+def is_duplicate(mapping: StackResource, new: Definition, site: Site) -> bool:
+    """Return whether the mapping exists, and has the stream and the function of the new definition."""
+    live = MAPPINGS.get(site.topology.records, mapping.fixed_id)
+    if live is None or live.stream_arn != new["EventSourceArn"]:
+        return False
+    return live.function_arn == options.function_arn(new["FunctionName"], _arns(site))
+
+
+def check_starting_position(old: StackResource, new: Definition, site: Site) -> None:
+    """Raise PropertyError if a strict rule refuses the change. AWS would make a duplicate before it deletes `old`."""
+    is_moved = old.definition["StartingPosition"] != new["StartingPosition"]
+    if is_moved and StrictRule.STARTING_POSITION_CHANGE in site.strict_rules and is_duplicate(old, new, site):
+        raise PropertyError(
+            "A mapping of this stream and function already exists, and its StartingPosition cannot change. To "
+            "start over without its waiting records, remove it in one update, and add it in the next.",
+            "StartingPosition",
+        )
+
+
+def rewound_mapping(stack: Stack, new: StackResource, site: Site) -> StackResource | None:
+    """Return the mapping that must be deleted before `new` can read the same stream from its start, or None."""
+    if new.type != MAPPING or new.is_created or new.definition["StartingPosition"] != "TRIM_HORIZON":
+        return None
+    for old in (*stack.resources.values(), *stack.replaced):
+        is_predecessor = old.logical_id == new.logical_id and old.fixed_id != new.fixed_id
+        if is_predecessor and is_duplicate(old, new.definition, site):
+            return old
+    return None
+
+
+def duplicates(resources: Iterable[StackResource], rewound: Container[str], site: Site) -> Iterator[tuple[str, str]]:
     """Yield the logical id of each unsettled mapping whose stream and function would have another one, and that one.
 
-    The other one is named by its logical id if it is unsettled too, and otherwise by its UUID.
+    The other one is named by its logical id if it is unsettled too, and otherwise by its UUID. The mappings whose UUIDs
+    are in `rewound` do not count.
     """
     live = MAPPINGS.all(site.topology.records)
-    pairs = {uuid: (each.stream_arn, each.function_arn) for uuid, each in live.items()}
+    pairs = {uuid: (each.stream_arn, each.function_arn) for uuid, each in live.items() if uuid not in rewound}
     changing = [each for each in resources if not each.is_settled]
     for each in changing:
         function = options.function_arn(each.definition["FunctionName"], _arns(site))

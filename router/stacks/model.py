@@ -29,7 +29,7 @@ INTERRUPTED: Final = "The operation was interrupted; run it again."
 class StackResource(msgspec.Struct, omit_defaults=True):
     """A resource that a stack has made, or was about to make. `fixed_id` proves that it is the stack's own.
 
-    `earlier` has the definitions that may still be in effect in part, the last complete one first. A table
+    `earlier` has the definitions that may still be in effect in part, the last complete one first. A resource
     `is_adopting` until the deployment that adopts it has succeeded, and until then nothing deletes it.
     """
 
@@ -55,6 +55,11 @@ class StackResource(msgspec.Struct, omit_defaults=True):
     def touches(self, part: Callable[[Definition], object]) -> bool:
         """Whether this part must be applied. As on AWS, one that the template does not change is left as it is."""
         return not self.is_created or any(part(each) != part(self.definition) for each in self.earlier)
+
+
+def is_same(one: StackResource, other: StackResource) -> bool:
+    """Return whether two records mean one physical resource."""
+    return (one.type, one.physical_id, one.fixed_id) == (other.type, other.physical_id, other.fixed_id)
 
 
 class StackInput(msgspec.Struct, omit_defaults=True):
@@ -167,6 +172,12 @@ class Stack(msgspec.Struct, omit_defaults=True):
         self.events.append(StackEvent(number, now, *names, status, subject.reason, self.token))
         del self.events[:-EVENTS_KEPT]
 
+    def forget(self, resource: StackResource) -> None:
+        """Drop the record of a resource."""
+        self.replaced = [each for each in self.replaced if each is not resource]
+        if self.resources.get(resource.logical_id) is resource:
+            del self.resources[resource.logical_id]
+
     def interrupt(self, now: float, reason: str = INTERRUPTED) -> None:
         """End the operation with a status from which it can be run again."""
         for resource in self.resources.values():
@@ -178,8 +189,8 @@ class Stack(msgspec.Struct, omit_defaults=True):
 class ResourceChange(msgspec.Struct, omit_defaults=True):
     """A line of a plan. `error` says why it must fail. `has_items` is None unless it is known for a deleted table.
 
-    `deleted_regions` are the other regions in which it deletes a replica. `adopted_id` is the TableId of an existing
-    table that it adopts.
+    `deleted_regions` are the other regions in which it deletes a replica. `adopted_id` is the fixed id of an existing
+    resource that it adopts.
     """
 
     action: Literal["Add", "Modify", "Remove"]
@@ -214,7 +225,7 @@ class StackPlan(msgspec.Struct, omit_defaults=True):
 
     @property
     def adopted_ids(self) -> frozenset[str]:
-        """Return the TableIds of the tables that it adopts."""
+        """Return the fixed ids of the resources that it adopts. That of a table is its TableId."""
         return frozenset(each.adopted_id for each in self.changes if each.adopted_id)
 
 

@@ -14,16 +14,17 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.runtime.tasks import start, stop
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, resource_in_use
 from trizone.router.stacks.adoption import check_unowned
 from trizone.router.stacks.calls import StackCalls
 from trizone.router.stacks.losses import ItemGuard, TableLoss, losses_by_deletion
-from trizone.router.stacks.model import INTERRUPTED, LEASE_S, TABLE_TYPES, PropertyError, Stack, StackResource
+from trizone.router.stacks.model import INTERRUPTED, LEASE_S, TABLE_TYPES, PropertyError, Stack, StackResource, is_same
 from trizone.router.stacks.other_replicas import OtherReplicas
-from trizone.router.stacks.planning import PROVIDERS, is_same, obsolete
-from trizone.router.stacks.provider import Step
+from trizone.router.stacks.planning import PROVIDERS, obsolete
+from trizone.router.stacks.provider import NestedParts, Step
 from trizone.router.stacks.store import StackStore
 from trizone.router.stacks.table_provider import PROTECTED, bare, own_table, unprotect
+from trizone.router.stacks.takeover import forget_parts, taken_parts
 from trizone.router.triggers.status import is_drained
 from trizone.templates.kinds import MAPPING
 from trizone.templates.stack import StackTemplate, TemplateError
@@ -106,11 +107,27 @@ class StackOperation:
     async def claim(self, table: StackResource) -> None:
         """Store the record of a table that is being adopted, and raise PropertyError if another stack has one too.
 
-        Each stack writes before it reads, so of two that adopt a table at once, at least one sees the other.
+        Each stack writes before it reads, so of two that adopt a table at once, at least one sees the other. The
+        parent from which it is taken over does not count.
         """
         await self.save()
-        owners = await self.calls.with_retries(partial(self._store.table_owners, self.stack.name))
+        parents = [each.parent for each in taken_parts(self.calls.site(), [table])]
+        owners = await self.calls.with_retries(partial(self._store.table_owners, self.stack.name, *parents))
         check_unowned(table.physical_id, table.fixed_id, owners)
+
+    async def take_over(self, parts: NestedParts) -> None:
+        """Make another stack forget these parts, once no operation runs on it. Raises ApiError."""
+
+        async def change_parent() -> None:
+            if (parent := await self._store.get(parts.parent)) is None:
+                return
+            forget_parts(parent, parts, self.stack.name, self._clock.wall())
+            if parent.is_busy or not await self._store.save(parent):
+                raise resource_in_use(f"Another operation runs on the stack {parent.name}.")
+
+        await self.save()
+        await self.calls.with_retries(change_parent)
+        await self.calls.with_retries(self.calls.confirm)
 
     def replicas(self, resource: StackResource) -> OtherReplicas:
         """The resource's replicas in other regions; most have none."""
@@ -159,20 +176,14 @@ class StackOperation:
             self.report("DELETE_IN_PROGRESS", "", resource)
             await self.attempt(resource, "DELETE", delete())
             self.report("DELETE_COMPLETE", "", resource)
-        self.forget(resource)
-
-    def forget(self, resource: StackResource) -> None:
-        """Drop its record."""
-        self.stack.replaced = [each for each in self.stack.replaced if each is not resource]
-        if self.stack.resources.get(resource.logical_id) is resource:
-            del self.stack.resources[resource.logical_id]
+        self.stack.forget(resource)
 
     async def clean_up(self, template: StackTemplate) -> str:
         """Delete what an update has replaced or removed. As on AWS, a failure leaves the resource outside the stack."""
         left, draining, kept = [], [], [self.stack.resources[name] for name in template.resources]
         for resource, retains in obsolete(self.stack, template):
             if any(is_same(resource, each) for each in kept):
-                self.forget(resource)
+                self.stack.forget(resource)
                 continue
             if not retains and await self.is_draining(resource):
                 draining.append(
@@ -185,7 +196,7 @@ class StackOperation:
             except StepFailedError as error:
                 left.append(f"{resource.logical_id}: {error}")
                 if not isinstance(error.__cause__, ItemsKeptError):
-                    self.forget(resource)
+                    self.stack.forget(resource)
         heading = ["Update successful. One or more resources could not be deleted."] if left else []
         return " ".join((*heading, *left, *draining))
 

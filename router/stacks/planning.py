@@ -11,17 +11,18 @@ is the canonical form of its properties. A `Site` is the cluster at one moment. 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.strict import StrictRule
 from trizone.router.scaling.names import derived_id
 from trizone.router.stacks.adoption import adopted, namesakes
 from trizone.router.stacks.losses import TableLoss, losses_by_deletion, losses_by_update
-from trizone.router.stacks.mapping_provider import MappingProvider, duplicates
+from trizone.router.stacks.mapping_provider import MappingProvider, check_starting_position, duplicates, rewound_mapping
 from trizone.router.stacks.model import (
     TABLE_TYPES,
     Definition,
@@ -32,6 +33,7 @@ from trizone.router.stacks.model import (
     StackOutput,
     StackPlan,
     StackResource,
+    is_same,
 )
 from trizone.router.stacks.provider import Provider, Site
 from trizone.router.stacks.scaling_provider import PolicyProvider, TargetProvider
@@ -44,6 +46,7 @@ from trizone.router.stacks.table_provider import (
     check_new_replicas,
     own_table,
 )
+from trizone.router.stacks.takeover import taken_over, taken_parts
 from trizone.templates import kinds
 from trizone.templates.document import members
 from trizone.templates.policies import denials
@@ -61,11 +64,15 @@ _SHOWN_AS: Final = {"Scaling": "AutoScalingSettings"}
 """The keys of a definition that a change set shows under another name."""
 
 
+class ExportConflictError(TemplateError):
+    """The template's exports conflict with the exports or imports of another stack."""
+
+
 class Decision(NamedTuple):
     """What becomes of one resource of the template.
 
     `resource` is the record to store. `old` is what it was, or None if it is new or was missing. `is_new` says that a
-    physical resource must be created, which with an `old` one is a replacement. `adopts` says that an existing table
+    physical resource must be created, which with an `old` one is a replacement. `adopts` says that an existing one
     takes the place of the new one.
     """
 
@@ -95,10 +102,14 @@ def decide(
     ):
         if kept.definition == definition and provider.exists(kept, site) and not (old and old.definition == definition):
             return Decision(replace(kept, **policies), old, is_new=False)
+    if old is not None and old.type == kinds.MAPPING:
+        check_starting_position(old, definition, site)
     if old is not None and not provider.replaces(old, definition):
         return Decision(replace(redefined(old, definition), **policies), old, is_new=False)
-    ids = provider.identify(logical_id, definition, str(derived_id(seed, logical_id)), site)
-    new = replace(StackResource(logical_id, declared.type, *ids, definition), **policies)
+    new = replace(StackResource(logical_id, declared.type, "", "", definition), **policies)
+    if not template.is_nested(logical_id) and (existing := taken_over(new, provider, site)):
+        return Decision(existing, old, is_new=False, adopts=True)
+    new.physical_id, new.fixed_id = provider.identify(logical_id, definition, str(derived_id(seed, logical_id)), site)
     if new.type in TABLE_TYPES and (existing := adopted(stack, new, site, is_replacement=old is not None)):
         return Decision(existing, old, is_new=False, adopts=True)
     return Decision(new, old, is_new=True)
@@ -110,11 +121,6 @@ def redefined(resource: StackResource, definition: Definition) -> StackResource:
     if definition != resource.definition and resource.definition not in earlier:
         earlier = [*earlier, resource.definition]
     return replace(resource, definition=definition, earlier=earlier)
-
-
-def is_same(one: StackResource, other: StackResource) -> bool:
-    """Return whether two records mean one physical resource."""
-    return (one.type, one.physical_id, one.fixed_id) == (other.type, other.physical_id, other.fixed_id)
 
 
 def values_of(resources: Mapping[str, StackResource], site: Site) -> Deployed:
@@ -146,8 +152,12 @@ def make_plan(
         deployed = values_of(planner.resources, site)
         outputs = outputs_of(template, deployed)
         plan.warnings += [f"The output {key} is left out: {why}." for key, why in template.outputs(deployed)[1].items()]
-        if reason := export_conflict(stack, outputs, others):
-            raise TemplateError(reason, ("Outputs",))
+        taken = taken_parts(site, planner.resources.values(), [each.export for each in outputs])
+        if reason := export_conflict(stack, outputs, others, {name for each in taken for name in each.exports}):
+            raise ExportConflictError(reason, ("Outputs",))
+        for parent, resources, exports in taken:
+            names = [each.logical_id for each in resources] + [f"the export {each}" for each in sorted(exports)]
+            plan.warnings.append(f"This stack takes over {', '.join(names)} from the stack {parent}. AWS refuses that.")
         is_same_input = replace(wanted, capabilities=[]) == replace(stack.input, capabilities=[], former=[])
         plan.is_empty = not plan.changes and stack.status in SETTLED and is_same_input and outputs == stack.outputs
     # Mask the values of NoEcho parameters in every text that the caller will see.
@@ -160,12 +170,18 @@ def make_plan(
     return plan, planner.losses
 
 
-def export_conflict(stack: Stack, outputs: list[StackOutput], others: list[Stack]) -> str:
-    """Return why the stack cannot have these outputs, given the other stacks' exports and imports, or ""."""
+def export_conflict(
+    stack: Stack, outputs: list[StackOutput], others: list[Stack], taken_exports: Container[str] = ()
+) -> str:
+    """Return why the stack cannot have these outputs, given the other stacks' exports and imports, or "".
+
+    The exports that it takes over count as its own.
+    """
+    own = stack.outputs + [each for other in others for each in other.outputs if each.export in taken_exports]
     wanted = {each.export: each.value for each in outputs if each.export}
-    changed = {each.export for each in stack.outputs if each.export and wanted.get(each.export) != each.value}
+    changed = {each.export for each in own if each.export and wanted.get(each.export) != each.value}
     for other in others:
-        if taken := wanted.keys() & {each.export for each in other.outputs}:
+        if taken := wanted.keys() & {each.export for each in other.outputs if each.export not in taken_exports}:
             return f"Export with name {min(taken)} is already exported by stack {other.name}"
         if used := changed.intersection(other.imports):
             verb = "updated" if min(used) in wanted else "deleted"
@@ -235,10 +251,24 @@ class _Planner:
 
     def check_mappings(self) -> None:
         """Refuse a second mapping of one stream and function now, because mappings are made late."""
-        found = dict(duplicates((each for each in self.resources.values() if each.type == kinds.MAPPING), self._site))
-        for change in (each for each in self.plan.changes if each.logical_id in found and each.action != "Remove"):
+        mappings = [each for each in self.resources.values() if each.type == kinds.MAPPING]
+        rewound = [old for each in mappings if (old := rewound_mapping(self._stack, each, self._site))]
+        self.plan.irreversible += [f"{each.logical_id}: The function gets all records again." for each in rewound]
+        found = dict(duplicates(mappings, {each.fixed_id for each in rewound}, self._site))
+        for change in [each for each in self.plan.changes if each.logical_id in found and each.action != "Remove"]:
             change.error = f"A mapping of this stream and function already exists: {found[change.logical_id]}."
             change.path = ("Resources", change.logical_id, "Properties")
+            if self._yields_to(change.logical_id, found[change.logical_id]):
+                self._template.skip(change.logical_id, change.error)
+                self.plan.skipped[change.logical_id] = self.resources.pop(change.logical_id).type
+                self.plan.changes.remove(change)
+
+    def _yields_to(self, logical_id: str, duplicate: str) -> bool:
+        """Return whether a mapping is skipped because it is new and nested, and its duplicate is outside the stack."""
+        if StrictRule.NESTED_RESOURCE_TWICE in self._site.strict_rules or logical_id in self._stack.resources:
+            return False
+        own = {each.fixed_id for each in (*self._stack.resources.values(), *self._stack.replaced)}
+        return self._template.is_nested(logical_id) and duplicate not in own and duplicate not in self.resources
 
     def _unseen(self, logical_id: str) -> tuple[str, str] | None:
         """Return what keeps the plan from seeing a resource that the project may still have, and the reason."""

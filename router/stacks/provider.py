@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple, TypeAlias
 
 from trizone.cluster.catalog.topology import Topology
+from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.router.stacks.model import Definition, PropertyError, Stack, StackResource
 from trizone.router.stacks.stages import Stage
@@ -18,17 +19,27 @@ DryRun: TypeAlias = Callable[[str, dict[str, Any], Table | None], Table | None]
 """Checks an operation's request without effect, and returns the table as it would be afterwards. Raises ApiError."""
 
 
+class NestedParts(NamedTuple):
+    """Resources and names of exports that the stack `parent` has from nested templates or from Amplify."""
+
+    parent: str
+    resources: list[StackResource]
+    exports: set[str]
+
+
 class AdoptionScope(NamedTuple):
     """Which existing tables a deployment may adopt: any if it `is_open`, and else those with these `table_ids`.
 
     `owners` has the names of other stacks, by the TableIds of their tables. `retained` are the names of the tables
-    that this stack, or a deleted one of its name, has left behind on purpose.
+    that this stack, or a deleted one of its name, has left behind on purpose. `nested` is what it may take over from
+    other stacks without being asked to.
     """
 
     is_open: bool = False
     table_ids: frozenset[str] = frozenset()
     owners: Mapping[str, str] = {}
     retained: frozenset[str] = frozenset()
+    nested: tuple[NestedParts, ...] = ()
 
     def allows(self, table: Table) -> bool:
         """Return whether the caller has asked to adopt this table."""
@@ -47,6 +58,7 @@ class Site(NamedTuple):
     stack_name: str
     tags: Mapping[str, str]
     adoption: AdoptionScope = AdoptionScope()
+    strict_rules: frozenset[StrictRule] = frozenset()
 
     def table(self, name: str, table_id: str) -> Table | None:
         """None also if the name belongs to another table."""
@@ -60,12 +72,13 @@ class Site(NamedTuple):
     def local_tables(self, stack: Stack) -> LocalTables:
         """Return the function by which the stack's template learns of the cluster's tables."""
         own = {each.fixed_id for each in (*stack.resources.values(), *stack.replaced)}
+        dependents = frozenset((*stack.resources, *(each.key for each in stack.outputs)))
 
         def find(name: str) -> LocalTable | None:
             if (table := self.topology.table_named(name)) is None or table.status == "DELETING":
                 return None
             stream_arn = f"{self.arn(name)}/stream/{table.stream.label}" if table.stream else ""
-            return LocalTable(stream_arn, table.table_id not in own and not self.adoption.allows(table))
+            return LocalTable(stream_arn, table.table_id not in own and not self.adoption.allows(table), dependents)
 
         return find
 

@@ -64,12 +64,17 @@ class StackStore:
             found.append(stack)
         return found[::-1]
 
-    async def table_owners(self, besides: str) -> dict[str, str]:
-        """Return the names of the undeleted stacks `besides` one, by the TableIds of their tables."""
-        owners: dict[str, str] = {}
+    async def besides(self, *names: str) -> AsyncIterator[Stack]:
+        """Yield the undeleted stacks with other names, whole and one at a time."""
         async for item in _items(self._stacks, STACK_PREFIX, 2 * STACKS_MAX):
-            stack = _decode(item, Stack)
-            resources = (*stack.resources.values(), *stack.replaced) if stack.name != besides else ()
+            if (stack := _decode(item, Stack)).name not in names:
+                yield stack
+
+    async def table_owners(self, *besides: str) -> dict[str, str]:
+        """Return the names of the undeleted stacks `besides` these, by the TableIds of their tables."""
+        owners: dict[str, str] = {}
+        async for stack in self.besides(*besides):
+            resources = (*stack.resources.values(), *stack.replaced)
             owners |= {each.fixed_id: stack.name for each in resources if each.type in TABLE_TYPES}
         return owners
 

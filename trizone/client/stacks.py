@@ -37,6 +37,9 @@ NAME_ADVICE: Final = "Give this project's stack another --name, or give this nam
 POLL_S: Final = 0.25
 _SAM_BUILD: Final = "build"
 """The default name of the stack for the output of `sam build`, in every project."""
+_SHARED: Final = "0" * 16
+"""The fingerprint of a stack to which two projects may have deployed. It is neither's, so both must confirm a loss."""
+_SAFEGUARDS: Final = frozenset(("DeletionPolicy", "UpdateReplacePolicy", "DeletionProtectionEnabled", "ResourcePolicy"))
 _UNSIGNED: Final = ("MissingAuthenticationToken", "InvalidClientTokenId", "SignatureDoesNotMatch")
 _ANY_TEMPLATE: Final = '{"Resources": {"Any": {"Type": "AWS::CloudFormation::WaitConditionHandle"}}}'
 
@@ -83,7 +86,8 @@ class ProposedChanges:
     """A change set. Even without `changes` it may not be empty: outputs or skipped resources can differ.
 
     `loss` is a sentence on what it deletes, or "" if none of that can have items. `at_risk` names those that can.
-    `takeover` is a sentence if the stack appears to be another project's. `seeds` are files of items, by their tables.
+    It `is_foreign` if the stack appears to be another project's, and `takeover` is a sentence if it could also harm
+    that project. `seeds` are files of items, by their tables.
     """
 
     name: str
@@ -97,6 +101,7 @@ class ProposedChanges:
     at_risk: list[str]
     takeover: str = ""
     seeds: tuple[tuple[str, Path], ...] = ()
+    is_foreign: bool = False
 
     def check(self) -> None:
         """Raises RefusedError if applying it must fail."""
@@ -171,7 +176,17 @@ class StackClient:
 
     @contextmanager
     def _planned(self, source: StackSource, loaded: LoadedTemplate) -> Iterator[ProposedChanges]:
-        name, project = source.name or loaded.name, fingerprints(loaded.folder)
+        """Yield the plan. One that harmlessly changes another project's stack does not make it this project's."""
+        with self._change_set(source, loaded, fingerprints(loaded.folder)) as plan:
+            if plan.takeover or not plan.is_foreign:
+                yield plan
+                return
+        with self._change_set(source, loaded, [_SHARED]) as plan:
+            yield plan
+
+    @contextmanager
+    def _change_set(self, source: StackSource, loaded: LoadedTemplate, project: list[str]) -> Iterator[ProposedChanges]:
+        name = source.name or loaded.name
         with _sentences(loaded):
             before = self._deployable(name)
             is_new = before is None or before["StackStatus"] == REVIEW
@@ -192,10 +207,7 @@ class StackClient:
                 described = self._call("DescribeChangeSet", ChangeSetName=made["Id"])
             proposal = _proposal(described, loaded)
             if before is not None and not source.name and self._is_of_another_project(before, proposal, project):
-                takeover = f"The stack {name} appears to be another project's, and this would replace its resources."
-                proposal = replace(
-                    proposal, takeover=takeover, warnings=[*proposal.warnings, f"{takeover} {NAME_ADVICE}"]
-                )
+                proposal = _as_foreign(proposal, is_irreversible=bool(described.get("StatusReason")))
             yield proposal
         finally:
             with suppress(ApiError):
@@ -384,7 +396,20 @@ def is_from_elsewhere(stack: Members, project: list[str]) -> bool | None:
     change_set = stack.get("ChangeSetId", "")
     if not re.search("/trizone-.{36}-[0-9a-f]{16}", change_set):  # as from older versions and other tools
         return None
-    return not any(each in change_set for each in project)
+    return not any(each in change_set for each in project if each != _SHARED)
+
+
+def _as_foreign(plan: ProposedChanges, *, is_irreversible: bool) -> ProposedChanges:
+    """Return the plan with a warning about the other project, and with a `takeover` if it could harm that one."""
+    cause = f"The stack {plan.name} appears to be another project's"
+    takeover = ""
+    if any(each.action in ("delete", "replace") for each in plan.changes):
+        takeover = f"{cause}, and this would replace its resources."
+    elif is_irreversible or any(_SAFEGUARDS.intersection(each.properties) for each in plan.changes):
+        takeover = f"{cause}, and this would put its data at risk."
+    advice = f"If this project has only moved, add --name {plan.name}; otherwise give it another --name."
+    warning = f"{takeover} {NAME_ADVICE}" if takeover else f"{cause}, and both would share it. {advice}"
+    return replace(plan, is_foreign=True, takeover=takeover, warnings=[*plan.warnings, warning])
 
 
 def _tables(resources: Mapping[str, Members]) -> dict[str, str]:

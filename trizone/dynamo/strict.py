@@ -38,6 +38,11 @@ class StrictRule(Enum):
         _REFUSED,
         "adds it",
     )
+    POLICY_LOCKOUT = (
+        "a resource policy that denies everybody `PutResourcePolicy`, without `ConfirmRemoveSelfResourceAccess`",
+        "`AccessDeniedException`",
+        "stores it while `auth` is off",
+    )
 
     # PartiQL
     PAGES_OF_TEN_READS = (
@@ -102,6 +107,16 @@ class StrictRule(Enum):
         "an error in a nested stack, whose parent has resources of its own",
         "the deployment fails",
         "deploys the parent alone with a warning, unless that deletes a nested resource",
+    )
+    NESTED_RESOURCE_TWICE = (
+        "a stack with a table, mapping or export that another stack has from a nested template",
+        "the deployment fails",
+        "[takes it over](templates.md#deploying-a-nested-template-by-itself) with a warning, while `auth` is off",
+    )
+    STARTING_POSITION_CHANGE = (
+        "a stack update that changes a mapping's `StartingPosition`, but neither its stream nor its function",
+        "the update fails",
+        "[changes it](templates.md#updates), and loses no waiting record",
     )
 
     # Handlers

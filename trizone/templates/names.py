@@ -32,10 +32,15 @@ class StackScope(NamedTuple):
 
 
 class LocalTable(NamedTuple):
-    """A table of the cluster. It `is_foreign` if the stack neither has it nor may adopt it."""
+    """A table of the cluster. It `is_foreign` if the stack neither has it nor may adopt it.
+
+    `dependents` names the stack's deployed resources and outputs. They may refer to the table even if it is foreign,
+    so that they stay as they are when another stack has taken it over.
+    """
 
     stream_arn: str
     is_foreign: bool
+    dependents: frozenset[str] = frozenset()
 
 
 LocalTables: TypeAlias = Callable[[str], LocalTable | None]
@@ -64,6 +69,7 @@ class StackNames:
         self.stood_in: set[str] = set()
         self.imports: set[str] = set()
         self.placeholders: dict[TemplatePath, str] = {}  # a warning for each place at which one was used
+        self.foreign_tables: dict[str, tuple[str, LocalTable]] = {}  # with their names, by logical id
         self.exports, self._supported = exports, supported
         self._nested_exports: dict[str, str] | None = None
         self._values: dict[str, Any] = {}
@@ -103,11 +109,13 @@ class StackNames:
         if not self.exists(logical_id):
             raise TemplateError(f"The resource {logical_id} does not exist, because its condition is false.", path)
         origin = kinds.origin(self.resources[logical_id])
+        attribute = amplify.ATTRIBUTES.get(attribute, attribute) if kinds.WRITTEN_TYPE in origin else attribute
         if self._supported(logical_id) and not (origin and name in self.given):
-            attribute = amplify.ATTRIBUTES.get(attribute, attribute) if kinds.WRITTEN_TYPE in origin else attribute
             if (value := self.deployed(logical_id, attribute)) is None:
                 hint = "; give the table a StreamSpecification" if attribute == "StreamArn" else ""
                 raise TemplateError(f"The resource {logical_id} has no attribute {attribute}{hint}.", path)
+            return value
+        if name not in self.given and (value := self._of_foreign_table(logical_id, attribute, path)):
             return value
         kind = members(self.resources[logical_id]).get("Type")
         if name not in self.given and kind in (*kinds.FUNCTIONS, kinds.ALIAS, kinds.VERSION):
@@ -174,6 +182,14 @@ class StackNames:
                 raise UnknownValueError(name, f"The parameter {name} has no default", path)
             self._values[name] = parameter.value(text, self.evaluator.work)
         return self._values[name]
+
+    def _of_foreign_table(self, logical_id: str, attribute: str, path: TemplatePath) -> str | None:
+        """Return an attribute of a table outside the stack, if `path` leads into one of its `dependents`."""
+        if logical_id not in self.foreign_tables:
+            return None
+        name, table = self.foreign_tables[logical_id]
+        values = {"Ref": name, "Arn": self.scope.arn("dynamodb", f"table/{name}"), "StreamArn": table.stream_arn}
+        return values.get(attribute) if table.dependents.intersection(path[1:2]) else None
 
     def _of_function(self, logical_id: str, kind: str, attribute: str) -> Any:
         """Functions are not deployed, but triggers need their names. Every version is 1."""

@@ -152,6 +152,16 @@ class StackTemplate:
     def warnings(self) -> list[str]:
         return list(self._warnings)
 
+    def is_nested(self, logical_id: str) -> bool:
+        """Return whether the resource comes from a nested stack or from Amplify."""
+        return bool(kinds.origin(self._names.resources.get(logical_id)))
+
+    def skip(self, logical_id: str, note: str) -> None:
+        """Skip one of `resources` after all, with a warning."""
+        self._notes[logical_id] = note
+        self.skipped.append(SkippedResource(logical_id, self.resources.pop(logical_id).type, note))
+        self._warn(f"The resource is skipped. {note}", ("Resources", logical_id))
+
     def properties(self, logical_id: str, deployed: Deployed) -> dict[str, Any]:
         with self._reading(deployed):
             return self._properties(logical_id)
@@ -298,6 +308,7 @@ class StackTemplate:
             existing = self._tables(name) if isinstance(name, str) and self._type(logical_id) != kinds.REPLICA else None
             if existing is None or not existing.is_foreign:
                 return None
+            self._names.foreign_tables[logical_id] = (str(name), existing)
             note = f"The table {name} exists outside this stack; delete it or its stack, or deploy with --adopt-tables."
         except UnknownValueError as error:
             note = error.reason

@@ -21,9 +21,10 @@ from trizone.router.context import RequestContext
 from trizone.router.stacks.calls import StackCalls, in_turn
 from trizone.router.stacks.losses import TableLoss, at_risk
 from trizone.router.stacks.model import ChangeSet, Stack, StackInput, StackPlan
-from trizone.router.stacks.planning import make_plan
-from trizone.router.stacks.provider import AdoptionScope
+from trizone.router.stacks.planning import ExportConflictError, make_plan
+from trizone.router.stacks.provider import AdoptionScope, NestedParts
 from trizone.router.stacks.store import DELETED_KEPT, StackStore, check_size
+from trizone.router.stacks.takeover import nested_parts
 from trizone.router.tables.tags import tags_of
 from trizone.router.transactions.invocations import with_unique_invocation
 from trizone.templates.document import MAX_BYTES, TOO_LARGE
@@ -133,17 +134,46 @@ class StackRequest:
     async def plan(self, stack: Stack, wanted: StackInput, seed: str, *, adopts: bool = False) -> PlannedInput:
         """Resolve the template and plan it against the cluster as it is now.
 
-        It is parsed in the same turn, because a parsed template is too large to wait in the queue. `adopts` lets
-        the plan adopt existing tables.
+        `adopts` lets the plan adopt existing tables. Finding what it may take over means resolving other stacks'
+        templates, so that happens only after a conflict or an interrupted adoption.
         """
+        await self.calls.confirm()
+        self.calls.adoption = await self._adoption(stack, is_open=adopts)
+        is_interrupted = any(each.is_adopting for each in (*stack.resources.values(), *stack.replaced))
+        if not is_interrupted and (planned := await self._plan_without_conflict(stack, wanted, seed)):
+            return planned
+        self.calls.adoption = self.calls.adoption._replace(nested=await self._nested_parts())
+        return await self._plan(stack, wanted, seed)
+
+    async def _plan_without_conflict(self, stack: Stack, wanted: StackInput, seed: str) -> PlannedInput | None:
+        """Return the plan, or None if one of its resources or exports is refused."""
+        try:
+            planned = await self._plan(stack, wanted, seed)
+        except ApiError as error:
+            if isinstance(error.__context__, ExportConflictError):
+                return None
+            raise
+        return None if any(each.error for each in planned.plan.changes) else planned
+
+    async def _nested_parts(self) -> tuple[NestedParts, ...]:
+        """Return what may be taken over. With `auth` that is nothing, because it would change another user's stack."""
+        if StrictRule.NESTED_RESOURCE_TWICE in self.context.strict_rules or self.context.settings.auth != "off":
+            return ()
+        exports = _exports(await self.store.all())
+        found = []
+        async for other in self.store.besides(self.name):
+            if parts := await in_turn(partial(nested_parts, other, self.calls.site(), exports)):
+                found.append(parts)
+        return tuple(found)
+
+    async def _plan(self, stack: Stack, wanted: StackInput, seed: str) -> PlannedInput:
+        """Parse and plan in one turn, because a parsed template is too large to wait in the queue."""
         others = (
             await self.others()
             if stack.outputs or "Export" in wanted.template or "ImportValue" in wanted.template
             else []
         )
-        exports = {each.export: each.value for other in others for each in other.outputs if each.export}
-        await self.calls.confirm()
-        self.calls.adoption = await self._adoption(stack, is_open=adopts)
+        exports = _exports(others)
         site, wanted = self.calls.site(wanted.tags), replace(wanted)
 
         def work() -> PlannedInput:
@@ -208,6 +238,10 @@ class StackRequest:
             change.has_items = has_items
         sentence, plan.at_risk = at_risk(counted)
         plan.loss = stack.input.hide_in_value(planned.wanted.hide_in_value(sentence))
+
+
+def _exports(stacks: list[Stack]) -> dict[str, str]:
+    return {each.export: each.value for stack in stacks for each in stack.outputs if each.export}
 
 
 def _chosen(before: StackInput, names: set[str]) -> dict[str, str]:

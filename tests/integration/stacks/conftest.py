@@ -10,7 +10,13 @@ from trizone.router.stacks.calls import StackCalls
 
 @pytest.fixture(scope="package")
 def cluster():
-    with Cluster() as running:
+    with Cluster(lazy_partitions=False) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def strict_cluster():
+    with Cluster(strict=True, lazy_partitions=False) as running:
         yield running
 
 

@@ -53,7 +53,7 @@ ITEM = {"id": {"S": "a"}}
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster() as cluster:
+    with Cluster(lazy_partitions=False) as cluster:
         yield cluster
 
 

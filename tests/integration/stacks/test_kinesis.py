@@ -14,7 +14,7 @@ KINESIS = FakeKinesis("first", "second")
 
 @pytest.fixture(scope="module")
 def cluster():
-    with KINESIS.served() as url, Cluster(settings={"kinesis_endpoint": url}) as running:
+    with KINESIS.served() as url, Cluster(settings={"kinesis_endpoint": url}, lazy_partitions=False) as running:
         yield running
 
 

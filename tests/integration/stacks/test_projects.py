@@ -10,7 +10,7 @@ import pytest
 
 from tests.integration.stacks.driver import ITEM, refusal
 from tests.support.launching import Up, finished, running, trizone_command
-from tests.support.samples.stacks import STREAM, mapping, nested, table, template, write
+from tests.support.samples.stacks import STREAM, TTL, mapping, nested, table, template, write
 from tests.support.strict import both_positions
 from trizone import Cluster
 from trizone.__main__ import main, parser
@@ -85,15 +85,6 @@ def test_a_child_that_was_deployed_by_itself_keeps_its_table_and_its_parent_stil
     parent = cluster.deploy(folder, parameters={"Db.Outputs.Stream": stream})
     assert (parent.tables, sources(cluster, name)) == ({}, [name])
     assert "exists outside this stack" in parent.warnings[0]
-
-
-def test_a_child_that_its_parent_has_deployed_names_that_stack_and_a_remedy(cluster, folder, name):
-    write(folder, family(name))
-    cluster.deploy(folder)
-    with pytest.raises(ValueError, match=f"is DbItems of the stack {name}. .* empty parameter"):
-        cluster.deploy(folder / "db/child.json", f"{name}-db", {"Name": name})
-    cluster.deploy(folder, parameters={"Db": ""})
-    assert cluster.deploy(folder / "db/child.json", f"{name}-db", {"Name": name}).tables == {"Items": name}
 
 
 @both_positions(StrictRule.NESTED_STACK_ERROR)
@@ -294,27 +285,49 @@ def test_another_projects_stack_is_replaced_only_by_name(cluster, deploy, tmp_pa
     assert (deploy(other, "--name", name)[0], tables(cluster, name)) == (0, [f"{name}-b"])
 
 
-@pytest.mark.parametrize("other", [{"Orders": table(**STREAM)}, {"Orders": table(), "More": table()}])
-def test_a_terminal_asks_before_a_build_changes_that_of_another_project(cluster, deploy, tmp_path, monkeypatch, other):
-    def built(project, **resources):
+@pytest.fixture
+def built(cluster, tmp_path):
+    """Writes a project's output of `sam build`. The stack of all of them is deleted afterwards."""
+
+    def build(project, **resources):
         write(folder := tmp_path / project / ".aws-sam/build", {"template.yaml": template(**resources)})
         return folder
 
+    yield build
+    main(["stack", "delete", "build", "--delete-items", "--endpoint", cluster.endpoint])
+
+
+def test_a_terminal_asks_before_a_build_replaces_that_of_another_project(cluster, deploy, built, monkeypatch):
     cluster.deploy(built("a", Orders=table()))
-    second = built("b", **other)
-    try:
-        assert not cluster.deploy(built("same", Orders=table())).changed
-        assert deploy(second)[0] == 1
-        monkeypatch.setattr("trizone.local.terminal.can_ask", lambda: True)
-        for answer, expected in ((b"\n", 1), (b"yes\n", 0)):
-            assert not cluster.deploy(built("a", Orders=table())).changed
-            monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(answer)))
-            code, text = deploy(second)
-            assert (code, "replace its resources.\nType yes" in text) == (expected, True)
-        assert not cluster.deploy(second).changed
-        assert cluster.deploy(built("b", Other=table())).tables.keys() == {"Other"}
-    finally:
-        main(["stack", "delete", "build", "--endpoint", cluster.endpoint])
+    second = built("b", Orders=table("sku"))
+    assert not cluster.deploy(built("same", Orders=table())).changed
+    assert deploy(second)[0] == 1
+    monkeypatch.setattr("trizone.local.terminal.can_ask", lambda: True)
+    for answer, expected in ((b"\n", 1), (b"yes\n", 0)):
+        assert not cluster.deploy(built("a", Orders=table())).changed
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(answer)))
+        code, text = deploy(second)
+        assert (code, "replace its resources.\nType yes" in text) == (expected, True)
+    assert not cluster.deploy(second).changed
+    assert cluster.deploy(built("b", Other=table())).tables.keys() == {"Other"}
+
+
+def test_a_build_from_elsewhere_may_add_and_then_neither_project_deletes_the_others_table(cluster, deploy, built):
+    cluster.deploy(built("a", Orders=table()))
+    code, text = deploy(built("b", Orders=table(**STREAM), More=table()))
+    assert (code, "both would share it" in text, len(tables(cluster, "build-"))) == (0, True, 2)
+    for project in (built("a", Orders=table(**STREAM)), built("b", More=table())):
+        with pytest.raises(ValueError, match="would replace its resources"):
+            cluster.deploy(project, delete_items=True)
+    assert cluster.deploy(built("b", More=table()), "build").tables.keys() == {"More"}
+
+
+def test_a_build_from_elsewhere_neither_expires_items_nor_drops_a_safeguard(cluster, built):
+    retained = {"UpdateReplacePolicy": "Retain"}
+    cluster.deploy(built("a", Orders=table(policies=retained)))
+    for orders in (table(policies=retained, **TTL), table()):
+        with pytest.raises(ValueError, match="would put its data at risk"):
+            cluster.deploy(built("b", Orders=orders))
 
 
 def test_a_project_changes_its_own_stack_from_anywhere_and_whoever_deployed_it(cluster, tmp_path, name):

@@ -14,7 +14,7 @@ OTHER = "eu-west-1"
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(other_regions=[OTHER]) as running:
+    with Cluster(other_regions=[OTHER], lazy_partitions=False) as running:
         yield running
 
 

@@ -13,10 +13,13 @@ from tests.support.fakes.kinesis import FakeKinesis
 from tests.support.launching import eventually
 from tests.support.samples import access
 from tests.support.samples.stacks import RECOVERY, STREAM, TTL, mapping, scaling_policy, table, target, template, units
+from tests.support.strict import both_positions
 from trizone import Cluster
 from trizone.dynamo.access.user import User
-from trizone.dynamo.errors import unavailable, validation
+from trizone.dynamo.errors import ApiError, unavailable, validation
+from trizone.dynamo.strict import StrictRule
 from trizone.router.access.credentials import KnownKey
+from trizone.router.apis.lambda_.shapes import check_members
 from trizone.router.stacks.calls import StackCalls
 
 KINESIS = FakeKinesis("first", "second")
@@ -30,7 +33,10 @@ NEVER = {"FilterCriteria": {"Filters": [{"Pattern": '{"eventName": ["REMOVE"]}'}
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     archive = tmp_path_factory.mktemp("archive").as_uri()
-    with KINESIS.served() as url, Cluster(settings={"kinesis_endpoint": url, "archive": archive}) as running:
+    with (
+        KINESIS.served() as url,
+        Cluster(settings={"kinesis_endpoint": url, "archive": archive}, lazy_partitions=False) as running,
+    ):
         yield running
 
 
@@ -240,14 +246,55 @@ def test_a_change_set_names_what_cannot_be_undone_in_its_order(stack):
     assert "with its waiting records" in stack.plan(template(Orders=BEFORE["Orders"]))["StatusReason"]
 
 
-@pytest.mark.parametrize(
-    "changed", [{"Audit": mapping(StartingPosition="TRIM_HORIZON")}, {"Renamed": mapping()}], ids=["position", "id"]
-)
-def test_a_second_mapping_of_a_stream_and_function_is_refused_before_any_step(stack, cluster, changed):
+@both_positions(StrictRule.STARTING_POSITION_CHANGE)
+@pytest.mark.parametrize(("old", "new"), [("LATEST", "TRIM_HORIZON"), ("TRIM_HORIZON", "LATEST")])
+def test_a_new_starting_position_loses_no_record_and_is_refused_only_with_strict(request, strict, old, new):
+    cluster = request.getfixturevalue("strict_cluster" if strict else "cluster")
+    stack = StackDriver(cluster)
+    stack.deploy(Orders=table(**STREAM))
+    write(stack, "early")
+    stack.deploy(Orders=table(**STREAM), Audit=mapping(StartingPosition=old))
+    write(stack, "waiting")
+    status = stack.deploy(Orders=table(**STREAM), Audit=mapping(StartingPosition=new))
+    position = cluster.client("lambda").get_event_source_mapping(UUID=stack.physical("Audit"))["StartingPosition"]
+    if strict:
+        assert (status, position, "cannot change" in stack.reason) == ("UPDATE_ROLLBACK_COMPLETE", old, True)
+    else:
+        assert (status, position, delivered(stack, cluster)) == ("UPDATE_COMPLETE", new, {"early", "waiting"})
+        assert stack.deploy(Orders=table(**STREAM), Audit=mapping(StartingPosition=new)) == "unchanged"
+
+
+@pytest.mark.parametrize(("old", "new"), [("LATEST", "TRIM_HORIZON"), ("TRIM_HORIZON", "LATEST")])
+def test_a_failed_update_keeps_the_starting_position_and_the_records(stack, cluster, refuse, old, new):
+    stack.deploy(Orders=table(**STREAM), Audit=mapping(StartingPosition=old))
+    uuid = stack.physical("Audit")
+    write(stack, "waiting")
+    refuse("UpdateTimeToLive")
+    status = stack.deploy(Orders=table(**STREAM, **TTL), Audit=mapping(StartingPosition=new))
+    position = cluster.client("lambda").get_event_source_mapping(UUID=uuid)["StartingPosition"]
+    assert (status, position, delivered(stack, cluster)) == ("UPDATE_ROLLBACK_COMPLETE", old, {"waiting"})
+
+
+def test_a_mapping_comes_back_if_its_replacement_at_the_start_of_the_stream_fails(stack, cluster, refuse):
+    stack.deploy(Orders=table(**STREAM), Audit=mapping())
+    write(stack, "waiting")
+    refuse("CreateEventSourceMapping")
+    rewound = {"Orders": table(**STREAM), "Audit": mapping(StartingPosition="TRIM_HORIZON")}
+    assert stack.deploy(**rewound) == "UPDATE_ROLLBACK_COMPLETE"
+    assert ("lost its position" in stack.reason, len(stack.mappings())) == (True, 1)
+    assert (stack.deploy(**rewound), delivered(stack, cluster)) == ("UPDATE_COMPLETE", {"waiting"})
+
+
+def test_only_a_stack_may_update_a_starting_position():
+    with pytest.raises(ApiError, match="no such member"):
+        check_members("UpdateEventSourceMapping", {"StartingPosition": "LATEST"})
+
+
+def test_a_second_mapping_of_a_stream_and_function_is_refused_before_any_step(stack, cluster):
     stack.deploy(Orders=table(**STREAM), Audit=mapping())
     write(stack, "waiting")
     with failing_at(99, stack.physical()) as made:
-        assert stack.deploy(Orders=table(**STREAM, **RECOVERY), **changed) == "UPDATE_ROLLBACK_COMPLETE"
+        assert stack.deploy(Orders=table(**STREAM, **RECOVERY), Renamed=mapping()) == "UPDATE_ROLLBACK_COMPLETE"
     assert ("already exists" in stack.reason, made, delivered(stack, cluster)) == (True, [], {"waiting"})
 
 

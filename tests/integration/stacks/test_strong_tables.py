@@ -15,7 +15,7 @@ GLOBAL_MEMBERS = {"MultiRegionConsistency", "Replicas", "GlobalTableWitnesses"}
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(other_regions=[THERE, THIRD]) as running:
+    with Cluster(other_regions=[THERE, THIRD], lazy_partitions=False) as running:
         yield running
 
 

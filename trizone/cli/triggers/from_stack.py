@@ -69,12 +69,13 @@ class _DeployedTemplate:
 
     def _check_project(self, client: StackClient) -> None:
         """Raise CommandError if a deployment would call the stack another project's. Otherwise only warn."""
-        name, takeover = self._scope.name, ""
+        name = self._scope.name
+        is_foreign = False
         if self._stack["StackStatus"] in _DEPLOYED:  # for other states, a plan waits or deletes the stack
             with suppress(ClientError), client.planned(source_of(self._arguments)) as proposed:
-                takeover = proposed.takeover
+                is_foreign = proposed.is_foreign
         advice = f"Give the --name of this project's stack, or --name {name} if this is the one."
-        if takeover:
+        if is_foreign:
             cause = f"The stack {name} appears to be another project's, and the handlers would take its records."
             raise CommandError(f"{cause} {advice}", code=1)
         say(f"Warning: The stack {name} was deployed from another folder, and the handlers take its records. {advice}")
@@ -186,7 +187,10 @@ class _DeployedTemplate:
     def _local_table(self, name: str) -> LocalTable | None:
         with suppress_api_errors("ResourceNotFoundException", "ValidationException"):
             stream = self._router.call("DescribeTable", TableName=name)["Table"].get("LatestStreamArn", "")
-            return LocalTable(stream, all(each["PhysicalResourceId"] != name for each in self._resources.values()))
+            is_foreign = all(each["PhysicalResourceId"] != name for each in self._resources.values())
+            skipped = self._stack.get("Skipped") or ()
+            functions = (each["LogicalResourceId"] for each in skipped if each["ResourceType"] in kinds.FUNCTIONS)
+            return LocalTable(stream, is_foreign, frozenset((*self._resources, *functions)))
         return None
 
     def _stream(self, table: str) -> str:

@@ -3,7 +3,6 @@
 import pytest
 
 from tests.support.builders.router import OfflineCatalog, request_context
-from tests.support.fakes.router_tables import ARN, Catalog, ask, on_demand
 from tests.support.operations import OPERATIONS
 from tests.support.samples.access import HERE, ORDERS, account, allow, deny, may, policy, topology
 from tests.support.signing import ACCESS_KEY, NOW
@@ -136,15 +135,3 @@ def test_each_attribute_of_a_partition_key_has_its_condition_key():
     places = [f"dynamodb:{place}partitionkeyvalues" for place in ("first", "second", "third", "fourth")]
     found = key_values([{name: {"S": name * 2} for name in "abcd"}], KeySchema(tuple("dcba")), set(places))
     assert [found[place] for place in places] == [("dd",), ("cc",), ("bb",), ("aa",)]
-
-
-async def test_without_auth_only_a_policy_that_locks_everybody_out_needs_a_confirmation():
-    def putting(statement, **more):
-        body = {"ResourceArn": f"{ARN}abc", "Policy": policy(statement | {"Principal": "*"}), **more}
-        return ask("PutResourcePolicy", body, Catalog(on_demand()))
-
-    with pytest.raises(ApiError, match="will not allow you to update the resource policy"):
-        await putting(deny())
-    await putting(deny(), ConfirmRemoveSelfResourceAccess=True)
-    await putting(deny(Bool={"aws:SecureTransport": "false"}))
-    await putting(deny(StringNotEquals={"aws:SourceVpce": "vpce-1"}))
