@@ -40,8 +40,9 @@ def use(cluster: Cluster) -> dict[str, Any]:
         dynamodb.put_item(TableName="things", Item=ITEM, ConditionExpression="attribute_not_exists(id)")
     with stored.started(cluster, "requests", "--json", "--table", "strong"):
         log = cluster.folder / "command.log"
-        until(lambda: dynamodb.put_item(TableName="strong", Item=ITEM) and "}\n" in log.read_text())
-        found["requests"] = json.loads(re.findall(r"\{.*\}", log.read_text())[0])
+        until(lambda: dynamodb.put_item(TableName="strong", Item=ITEM) and log.read_text().count("}\n") >= 2)
+        # The first request may have begun before anybody watched, and then has no parts.
+        found["requests"] = json.loads(re.findall(r"\{.*\}", log.read_text())[1])
     found["trigger failures"] = until(lambda: shown(cluster, f"trigger failures {carts}"))
     found["user create"] = json.loads(
         cluster.command("user", "create", "one", "--key-file", cluster.folder / "key", "--json")

@@ -21,7 +21,7 @@ from tests.released.checks import ROOT
 from tests.released.interfaces import LIVE_SECTIONS, RECORDED, differences, run_command
 from trizone.__main__ import parser
 
-MADE_BY_TRIZONE = ("Dax", "Triggers", "FaultHandle", "DeployedStack")
+MADE_BY_TRIZONE = ("Dax", "Triggers", "FaultHandle", "DeployedStack", "SuiteServer")
 """Classes whose constructors are internal."""
 VARIABLES = ("XDG_CONFIG_HOME", "TRIZONE_KEY_FILE", "PYTHON")
 """Of the environment, besides those that stand for settings."""
@@ -254,7 +254,7 @@ def _deployed(content: str) -> dict[str, Any]:
 
 def all_differences() -> Iterator[str]:
     """The differences from every release."""
-    last = RECORDED["81e4d903"]
+    last = RECORDED["9000b285"]
     accepted_settings = accepted(last["settings"])
     found = {
         "commands": dict(_parsers(parser())),

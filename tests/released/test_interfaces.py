@@ -17,6 +17,8 @@ DESIGNS = {
     "design check": [stored.HERE / "design.toml"],
     "design advise": ["--", sys.executable, stored.HERE / "program.py", "write"],
 }
+OF_GLOBAL_TABLES = "GlobalTableVersion|MultiRegionConsistency|Replicas|LatestStream(Arn|Label)|StreamSpecification"
+"""The members that the described table has only with several regions."""
 
 pytestmark = pytest.mark.timeout(900)  # longer than the checks' own deadlines, which give better messages
 
@@ -61,7 +63,10 @@ def test_json_metrics_routes_and_operations_are_kept(regions, tmp_path):
         read = live.reader(cluster, answers)
         for release, section, name in list(pending):
             expected = RECORDED[release][section][name]
-            if found := list(differences(expected, read(section, name, expected), release, section, name)):
+            found = list(differences(expected, read(section, name, expected), release, section, name))
+            if regions == 1:
+                found = [each for each in found if not re.search(f"> Table > ({OF_GLOBAL_TABLES}): gone", each)]
+            if found:
                 yield from found
             else:
                 pending.remove((release, section, name))
@@ -76,7 +81,8 @@ def test_json_metrics_routes_and_operations_are_kept(regions, tmp_path):
 def test_the_json_of_designs_is_kept(command):
     words = [TRIZONE, *command.split(), "--json", *DESIGNS[command]]
     shown = json.loads(subprocess.run(words, stdout=subprocess.PIPE, env=stored.base.environment()).stdout)
-    assert not list(differences(RECORDED["81e4d903"]["JSON"][command], live.members([shown]), "JSON"))
+    for release in ("81e4d903", "9000b285"):
+        assert not list(differences(RECORDED[release]["JSON"][command], live.members([shown]), release, "JSON"))
 
 
 @pytest.mark.slow
