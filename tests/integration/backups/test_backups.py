@@ -156,6 +156,7 @@ def test_backups_are_listed_in_order_and_one_delete_wins(client, table):
     assert "table name predicate" in refusal(client.list_backups, TableName=table, ExclusiveStartBackupArn=ABSENT)
 
 
+@pytest.mark.extended
 def test_recovery_restores_a_second_the_present_and_a_deleted_table(client, table):
     def restore(target="never", **members):
         client.restore_table_to_point_in_time(SourceTableName=table, TargetTableName=target, **members)

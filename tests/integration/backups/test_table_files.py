@@ -179,6 +179,7 @@ def test_incremental_exports_are_applied_after_the_newest_full_one(client, table
     assert (code, output.count("may keep an outdated state")) == (1, 1)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("table")
 def test_the_commands_run_as_programs(client, tmp_path, name):
     for arguments in (["export", new_table(client, 1), tmp_path], ["import", tmp_path, "--name", name]):
@@ -268,6 +269,7 @@ def test_an_older_export_does_not_hide_that_a_newer_one_has_lost_its_summary(cli
     assert (code, "manifest-summary.json is missing" in output) == (1, True)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_killed", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_an_export_that_fails_at_any_file_leaves_nothing_that_looks_whole(
     client, table, tmp_path, name, monkeypatch, is_killed

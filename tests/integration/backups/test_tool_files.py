@@ -18,6 +18,8 @@ from trizone.client.target import parse_endpoint
 from trizone.errors import CommandError
 from trizone.loading.seeding import SeedClient, load_seed
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def client():

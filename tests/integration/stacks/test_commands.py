@@ -19,6 +19,8 @@ from trizone.client.stacks import ItemsAtRiskError, StackClient, StackSource
 from trizone.cluster.features import Feature
 from trizone.errors import RefusedError
 
+pytestmark = pytest.mark.extended
+
 TEMPLATE = """\
 Transform: AWS::Serverless-2016-10-31
 Parameters:

@@ -73,12 +73,14 @@ ALL_ON = {
 STACK_TAGS = {"Tags": [{"Key": "stage", "Value": "test"}]}
 
 
+@pytest.mark.extended
 def test_a_new_table_has_all_its_properties_and_a_second_deployment_changes_nothing(stack):
     assert stack.deploy(None, STACK_TAGS, Orders=table(**EVERYTHING)) == "CREATE_COMPLETE"
     assert settings(stack) == ALL_ON
     assert stack.deploy(Orders=table(**EVERYTHING)) == "unchanged"
 
 
+@pytest.mark.extended
 def test_settings_are_turned_on_and_off_in_place_and_others_tags_stay(stack):
     stack.deploy(Orders=table())
     name = stack.fill()

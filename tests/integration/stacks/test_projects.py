@@ -18,6 +18,8 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.dynamo.strict import StrictRule
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def name():

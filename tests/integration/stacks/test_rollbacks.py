@@ -22,6 +22,8 @@ from trizone.router.access.credentials import KnownKey
 from trizone.router.apis.lambda_.shapes import check_members
 from trizone.router.stacks.calls import StackCalls
 
+pytestmark = pytest.mark.extended
+
 KINESIS = FakeKinesis("first", "second")
 NEW_IMAGE = {"StreamSpecification": {"StreamViewType": "NEW_IMAGE"}}
 DENY = {"Effect": "Deny", "Principal": "*", "Action": "dynamodb:DeleteItem", "Resource": "*"}

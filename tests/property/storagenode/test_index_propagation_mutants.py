@@ -21,6 +21,8 @@ from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.index_rows import IndexRows
 
+pytestmark = pytest.mark.extended
+
 SEEDS = 60
 
 
