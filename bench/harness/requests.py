@@ -26,13 +26,13 @@ TOKEN = "<a new token for every request sent>"
 DATE = "20260101T000000Z"
 
 
-def http_request(endpoint: str, operation: str, body: dict[str, Any]) -> bytes:
-    """One request of DynamoDB's protocol."""
+def http_request(endpoint: str, operation: str, body: dict[str, Any], header_lines: str = "") -> bytes:
+    """Encode one request of DynamoDB's protocol. Each of the further `header_lines` ends with CRLF."""
     content = orjson.dumps(body)
     head = (
         f"POST / HTTP/1.1\r\nHost: {urlsplit(endpoint).netloc}\r\nX-Amz-Target: DynamoDB_20120810.{operation}\r\n"
         f"Content-Type: application/x-amz-json-1.0\r\nAuthorization: {AUTHORIZATION}\r\nX-Amz-Date: {DATE}\r\n"
-        f"Content-Length: {len(content)}\r\n\r\n"
+        f"{header_lines}Content-Length: {len(content)}\r\n\r\n"
     )
     return head.encode() + content
 

@@ -1,0 +1,24 @@
+"""The result of a measurement."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final, TypeAlias
+
+COUNTS: Final = ("bytecodes", "messages", "message_bytes", "syncs", "writes", "written_bytes", "store_commits")
+
+
+@dataclass(frozen=True)
+class Cost:
+    """The average cost of a workload's requests: each of `COUNTS`, and the bytecodes of each function."""
+
+    counts: dict[str, float]
+    functions: dict[str, float]
+
+
+Costs: TypeAlias = dict[str, Cost]
+"""The cost of each workload, by its name."""
+
+
+class CostError(Exception):
+    """The benchmark cannot give a result. The message says what to do."""

@@ -1,0 +1,104 @@
+"""Runs the workloads under virtual time, in the child process that `checkouts.py` starts.
+
+Requests arrive in waves at a fixed rate, so batches are the same in every run. A count includes the work of followers
+and indexes, and the heartbeats that fall into its time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import json
+import math
+import sys
+from collections import Counter
+from contextlib import ExitStack, closing
+from dataclasses import asdict
+from pathlib import Path
+from typing import Final
+
+from bench.cost.bytecodes import BytecodeCounter
+from bench.cost.cluster import Clients, count_io, hide_machine, make_cluster
+from bench.cost.counts import COUNTS, Cost, Costs
+from bench.cost.workloads import WORKLOADS, Requests
+from tests.support.simulated.virtual_loop import run_virtual
+
+IGNORED_MODULES: Final = (
+    "bench.",
+    "tests.",
+    "random",  # stands in for the system's randomness
+    "asyncio.base_events",  # a real cluster runs on uvloop, which has this and the next in C
+    "asyncio.events",
+    "importlib",  # depends on paths and bytecode caches
+    "trizone.cluster.system.",  # depends on the operating system
+)
+WARM_UP_WAVES: Final = 2
+FILL_PAUSE_S: Final = 0.02
+INDEX_PROGRESS_S: Final = 5.0
+"""Indexes record their progress within this time after a write."""
+FOLLOWERS_APPLY_S: Final = 0.6
+"""Followers apply a write within this time."""
+
+
+def main() -> None:
+    """Print the costs of all workloads as JSON."""
+    _require_one_checkout()
+    gc.disable()  # a collection runs finalizers, at a moment that depends on every allocation since the start
+    costs = run_virtual(_measure_all())
+    print(json.dumps({name: asdict(cost) for name, cost in costs.items()}))
+
+
+def _require_one_checkout() -> None:
+    """Exit if an editable installation has supplied a package that the checkout lacks."""
+    for name, module in sys.modules.items():
+        file = getattr(module, "__file__", None) if name.startswith("trizone.") else None
+        if file and not Path(file).is_relative_to(Path.cwd()):
+            sys.exit(f"The checkout is incomplete: {name} comes from {file}.")
+
+
+async def _measure_all() -> Costs:
+    with ExitStack() as patches:
+        hide_machine(patches)
+        io_counts = count_io(patches)
+        async with make_cluster() as cluster:
+            with closing(Clients(cluster)) as clients:
+                await _prepare_tables(clients)
+                return {name: await _measure(name, clients, io_counts) for name in WORKLOADS}
+
+
+async def _prepare_tables(clients: Clients) -> None:
+    requests = Requests("tables")
+    await clients.send(requests.create_tables(), pause_s=1.0)
+    for batch in requests.fill_tables():
+        await clients.send([batch], FILL_PAUSE_S)
+    await asyncio.sleep(INDEX_PROGRESS_S)
+
+
+async def _measure(name: str, clients: Clients, io_counts: Counter[str]) -> Cost:
+    workload = WORKLOADS[name]
+    requests = Requests(name)
+    for wave in workload.make_waves(requests, WARM_UP_WAVES):
+        await clients.send(wave, workload.pause_s)
+    waves = workload.make_waves(requests, workload.waves)
+    await _rest()
+
+    io_counts.clear()
+    bytecodes = BytecodeCounter(IGNORED_MODULES)
+    with bytecodes.counting():
+        for wave in waves:
+            await clients.send(wave, workload.pause_s)
+        await asyncio.sleep(FOLLOWERS_APPLY_S)
+
+    functions = bytecodes.by_function()
+    totals = io_counts + Counter(bytecodes=functions.total())
+    sent = workload.waves * workload.connections
+    return Cost(
+        counts={count: totals[count] / sent for count in COUNTS},
+        functions={function: total / sent for function, total in functions.items()},
+    )
+
+
+async def _rest() -> None:
+    """Let earlier work end, and go on at a whole second, so that the same periodic timers fall into each count."""
+    now = asyncio.get_running_loop().time()
+    await asyncio.sleep(math.ceil(now) + 1 - now)

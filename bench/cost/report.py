@@ -1,0 +1,62 @@
+"""Formats costs and the verdict on their budgets as lines of text."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from bench.cost.budgets import Comparison
+from bench.cost.counts import COUNTS, Cost, Costs
+
+
+def cost_table(costs: Costs, others: Costs, top: int) -> Iterator[str]:
+    """Yield each workload's counts and dearest functions, or how they differ from those in `others`."""
+    yield _row("for each request", COUNTS)
+    for workload, cost in costs.items():
+        yield _row(workload, (_number(cost.counts[count]) for count in COUNTS))
+        if other := others.get(workload):
+            yield _row("  x the other", (_ratio(cost.counts[count], other.counts[count]) for count in COUNTS))
+            for function, change in _largest(_changes(cost, other), top):
+                yield f"{change:+30,.1f}  {function}"
+        else:
+            for function, bytecodes in _largest(cost.functions, top):
+                yield f"{bytecodes:30,.0f}  {function}"
+
+
+def verdict(comparisons: Sequence[Comparison], python: str) -> Iterator[str]:
+    """Yield what was not compared, each count that is over its budget, and a summary."""
+    compared = [each for each in comparisons if each.budget is not None]
+    if skipped := [each.workload for each in comparisons if each.budget is None]:
+        yield f"NOT COMPARED: Python {python} has no recorded bytecodes for {', '.join(skipped)}."
+    over = [each for each in compared if each.excess]
+    for each in over:
+        yield (
+            f"OVER BUDGET: {each.workload}.{each.count} is {_number(each.measured)}, "
+            f"which is {_number(each.excess)} above {_number(each.measured - each.excess)}."
+        )
+    yield f"{len(compared) - len(over)} of {len(compared)} counts are within their budgets."
+    if over:
+        yield "Find the cause with --compare, or add a change with its reason to bench/cost/budgets.toml."
+
+
+def _changes(cost: Cost, other: Cost) -> dict[str, float]:
+    functions = cost.functions.keys() | other.functions.keys()
+    return {name: cost.functions.get(name, 0) - other.functions.get(name, 0) for name in functions}
+
+
+def _largest(amounts: dict[str, float], top: int) -> list[tuple[str, float]]:
+    names = sorted(amounts, key=lambda name: (-abs(amounts[name]), name))
+    return [(name, amounts[name]) for name in names[:top] if amounts[name]]
+
+
+def _row(title: str, cells: Iterable[str]) -> str:
+    return f"{title:16}" + "".join(f"{cell:>14}" for cell in cells)
+
+
+def _number(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+
+
+def _ratio(value: float, other: float) -> str:
+    if other:
+        return f"{value / other:.3f}"
+    return "new" if value else "-"

@@ -1,0 +1,148 @@
+"""The tables and requests of the benchmark. A change here needs a new baseline."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import count, cycle
+from random import Random
+from typing import Any, Final, TypeAlias
+
+from bench.harness.requests import create_table, http_request
+
+ITEMS: Final = 1_500
+ITEM_BYTES: Final = 960
+LISTS: Final = 20
+LIST_ITEMS: Final = 20
+LIST_ITEM_BYTES: Final = 160
+BATCH_ITEMS: Final = 25
+INDEXED_ATTRIBUTES: Final = ("author", "day")
+
+Json: TypeAlias = dict[str, Any]
+
+
+class Requests:
+    """Makes HTTP requests from a seed. It uses the items in turns, so that those of a wave never conflict."""
+
+    def __init__(self, seed: str) -> None:
+        self._random = Random(seed)
+        self._existing = cycle(self._random.sample(range(ITEMS), ITEMS))
+        self._numbers = count()
+
+    def create_tables(self) -> list[bytes]:
+        """Return the requests that create the tables `plain` and `indexed`."""
+        indexed = create_table("indexed")
+        indexed["GlobalSecondaryIndexes"] = [_index(name) for name in INDEXED_ATTRIBUTES]
+        for name in INDEXED_ATTRIBUTES:
+            indexed["AttributeDefinitions"].append({"AttributeName": name, "AttributeType": "S"})
+        return [self._request("CreateTable", **table) for table in (create_table("plain"), indexed)]
+
+    def fill_tables(self) -> Iterator[bytes]:
+        """Yield the batches that write the items to both tables, and the lists for queries to the plain one."""
+        items = [self._item(_key(number)) for number in range(ITEMS)]
+        list_keys = [_key(f"list-{number}", place) for number in range(LISTS) for place in range(LIST_ITEMS)]
+        yield from self._batches("plain", items + [self._item(key, LIST_ITEM_BYTES) for key in list_keys])
+        yield from self._batches("indexed", items)
+
+    def get(self) -> bytes:
+        return self._request("GetItem", TableName="plain", Key=self._existing_key(), ConsistentRead=True)
+
+    def get_missing(self) -> bytes:
+        key = _key(f"missing-{next(self._numbers)}")
+        return self._request("GetItem", TableName="plain", Key=key, ConsistentRead=True)
+
+    def query(self) -> bytes:
+        return self._request(
+            "Query",
+            TableName="plain",
+            KeyConditionExpression="pk = :pk",
+            ExpressionAttributeValues={":pk": {"S": f"list-{self._random.randrange(LISTS)}"}},
+        )
+
+    def put(self) -> bytes:
+        return self._request("PutItem", TableName="plain", Item=self._item(self._existing_key()))
+
+    def put_new(self) -> bytes:
+        return self._request("PutItem", TableName="plain", Item=self._item(_key(f"new-{next(self._numbers)}")))
+
+    def put_and_get_in_turns(self) -> bytes:
+        return self.get() if next(self._numbers) % 2 else self.put()
+
+    def indexed_put(self) -> bytes:
+        return self._request("PutItem", TableName="indexed", Item=self._item(self._existing_key()))
+
+    def update(self) -> bytes:
+        return self._request(
+            "UpdateItem",
+            TableName="plain",
+            Key=self._existing_key(),
+            UpdateExpression="ADD n :one",
+            ExpressionAttributeValues={":one": {"N": "1"}},
+        )
+
+    def transaction(self) -> bytes:
+        puts = [{"Put": {"TableName": "plain", "Item": self._item(self._existing_key())}} for _ in range(2)]
+        return self._request("TransactWriteItems", ClientRequestToken=self._token(), TransactItems=puts)
+
+    def _batches(self, table: str, items: list[Json]) -> Iterator[bytes]:
+        for start in range(0, len(items), BATCH_ITEMS):
+            puts = [{"PutRequest": {"Item": item}} for item in items[start : start + BATCH_ITEMS]]
+            yield self._request("BatchWriteItem", RequestItems={table: puts})
+
+    def _request(self, operation: str, **body: Any) -> bytes:
+        """Encode a request, with the headers by which a partition recognises an SDK's retries."""
+        headers = f"amz-sdk-invocation-id: {self._token()}\r\namz-sdk-request: attempt=1\r\n"
+        return http_request("http://localhost", operation, body, headers)
+
+    def _token(self) -> str:
+        return self._random.randbytes(18).hex()
+
+    def _existing_key(self) -> Json:
+        return _key(next(self._existing))
+
+    def _item(self, key: Json, data_bytes: int = ITEM_BYTES) -> Json:
+        data = base64.b64encode(self._random.randbytes(data_bytes)).decode()[:data_bytes]
+        indexed = {name: {"S": str(self._random.randrange(1_000))} for name in INDEXED_ATTRIBUTES}
+        return {**key, **indexed, "data": {"S": data}}
+
+
+def _key(name: int | str, place: int = 0) -> Json:
+    return {"pk": {"S": str(name)}, "sk": {"S": str(place)}}
+
+
+def _index(attribute: str) -> Json:
+    return {
+        "IndexName": attribute,
+        "KeySchema": [{"AttributeName": attribute, "KeyType": "HASH"}],
+        "Projection": {"ProjectionType": "ALL"},
+    }
+
+
+@dataclass(frozen=True)
+class Workload:
+    """Requests that arrive in waves, one on each connection. The pauses give about the rate of a small machine."""
+
+    make_request: Callable[[Requests], bytes]
+    connections: int = 64
+    waves: int = 10
+    pause_s: float = 0.02
+
+    def make_waves(self, requests: Requests, waves: int) -> list[list[bytes]]:
+        """Return the requests of this many waves."""
+        return [[self.make_request(requests) for _ in range(self.connections)] for _ in range(waves)]
+
+
+WORKLOADS: Final = {
+    "get": Workload(Requests.get, pause_s=0.01),
+    "get-missing": Workload(Requests.get_missing, pause_s=0.01),
+    "query": Workload(Requests.query, waves=5),
+    "put": Workload(Requests.put),
+    "put-new": Workload(Requests.put_new),
+    "update": Workload(Requests.update),
+    "lone-put": Workload(Requests.put, connections=1, waves=100, pause_s=0.004),
+    "lone-put-and-get": Workload(Requests.put_and_get_in_turns, connections=1, waves=200, pause_s=0.002),
+    "transaction": Workload(Requests.transaction, connections=32, pause_s=0.04),
+    "indexed-put": Workload(Requests.indexed_put, waves=8, pause_s=0.05),
+}
+"""They run in this order on one cluster. Add new ones at the end, where they change no other's counts."""

@@ -1,0 +1,143 @@
+"""The cost benchmark's budgets, baseline, report and counter of bytecodes."""
+
+import colorsys
+
+import pytest
+
+from bench.cost import __main__ as command
+from bench.cost.baseline import decode_baseline, encode_baseline, with_costs
+from bench.cost.budgets import compare, parse_changes
+from bench.cost.bytecodes import BytecodeCounter
+from bench.cost.counts import COUNTS, Cost, CostError
+from bench.cost.report import cost_table
+from bench.cost.workloads import WORKLOADS, Requests
+
+CHANGE = '[[change]]\nreason = "A put verifies the row that it replaces."\n'
+
+
+def put_costs(functions=(), **counts):
+    return {"put": Cost(dict.fromkeys(COUNTS, 1_000) | counts, dict(functions))}
+
+
+BASELINE = with_costs({}, put_costs(), "3.11")
+
+
+@pytest.fixture
+def check(tmp_path, monkeypatch, capsys):
+    """A function that runs `--check` with given costs against `BASELINE`, and returns the exit code and the output."""
+    monkeypatch.setattr(command, "BASELINE", tmp_path / "baseline.json")
+    monkeypatch.setattr(command, "BUDGETS", tmp_path / "budgets.toml")
+    command.BASELINE.write_text(encode_baseline(BASELINE))
+
+    def run(costs, changes="", python="3.11"):
+        command.BUDGETS.write_text(changes)
+        monkeypatch.setattr(command, "PYTHON", python)
+        monkeypatch.setattr(command, "measure", lambda _checkout: costs)
+        return command.main(["--check"]), "".join(capsys.readouterr())
+
+    return run
+
+
+@pytest.mark.parametrize("count", COUNTS)
+def test_each_count_may_rise_by_two_percent(check, count):
+    assert check(put_costs(**{count: 1_020}))[0] == 0
+    code, output = check(put_costs(**{count: 1_021}))
+    assert code == 1
+    assert f"OVER BUDGET: put.{count} is 1,021, which is 1 above 1,020." in output
+    assert output.count("OVER BUDGET") == 1
+
+
+def test_changes_add_up_and_move_only_their_own_budget(check):
+    changes = f"{CHANGE}put.bytecodes = +50\nget.syncs = +50\n{CHANGE}put.bytecodes = -20"
+    assert check(put_costs(bytecodes=1_050), changes)[0] == 0
+    assert check(put_costs(bytecodes=1_051), changes)[0] == 1
+    assert check(put_costs(syncs=1_021), changes)[0] == 1
+
+
+def test_an_unrecorded_python_compares_all_but_bytecodes_and_says_so(check):
+    code, output = check(put_costs(bytecodes=2_000), python="3.99")
+    assert code == 0
+    assert "NOT COMPARED: Python 3.99 has no recorded bytecodes for put." in output
+    assert check(put_costs(messages=2_000), python="3.99")[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("changes", "message"),
+    [
+        ("[[change]]\nput.bytecodes = 50", "a reason"),
+        ('[[change]]\nreason = "needed"\nput.bytecodes = 50', "a reason"),
+        ("put.bytecodes = 50", "only [[change]]"),
+        ("[change]\nput.bytecodes = 50", "only [[change]]"),
+        (f"{CHANGE}puts.bytecodes = 50", "Write puts"),
+        (f"{CHANGE}put = 50", "Write put"),
+        (f"{CHANGE}put.opcodes = 50", "Replace opcodes"),
+        (f"{CHANGE}put.bytecodes = nan", "finite number"),
+        (f"{CHANGE}put.bytecodes = '5 %'", "finite number"),
+        ("[[change", "not valid TOML"),
+    ],
+)
+def test_an_invalid_change_is_refused(check, changes, message):
+    code, output = check(put_costs(), changes)
+    assert code == 2
+    assert message in output
+
+
+def test_a_count_that_was_zero_may_not_rise():
+    comparisons = compare(put_costs(syncs=0.01), with_costs({}, put_costs(syncs=0), "3.11"), [], "3.11")
+    assert [each.count for each in comparisons if each.excess] == ["syncs"]
+
+
+@pytest.mark.parametrize(
+    ("costs", "message"), [(put_costs(syncs=0), "has any syncs"), ({"get": put_costs()["put"]}, "lacks get")]
+)
+def test_a_count_that_is_not_measured_or_not_recorded_does_not_pass(costs, message):
+    with pytest.raises(CostError, match=message):
+        list(compare(costs, BASELINE, [], "3.11"))
+
+
+def test_an_edited_baseline_is_refused():
+    with pytest.raises(CostError, match="was edited"):
+        decode_baseline(encode_baseline(BASELINE).replace(": 1000", ": 1100", 1))
+
+
+def test_recording_keeps_the_bytecodes_of_other_pythons():
+    recorded = with_costs(BASELINE, put_costs(bytecodes=900), "3.12")["put"]
+    assert recorded["bytecodes 3.11"] == 1_000
+    assert recorded["bytecodes 3.12"] == 900
+
+
+def test_the_committed_files_cover_every_workload():
+    parse_changes(command.BUDGETS.read_text())
+    baseline = decode_baseline(command.BASELINE.read_text())
+    for workload in WORKLOADS:
+        assert baseline[workload].keys() >= {"bytecodes 3.11", "bytecodes 3.12", "bytecodes 3.13", *COUNTS[1:]}
+
+
+def test_a_comparison_shows_ratios_and_the_functions_that_changed_most():
+    old = put_costs({"same": 900, "gone": 70, "grown": 30})
+    new = put_costs({"same": 900, "grown": 40, "added": 160}, bytecodes=1_100)
+    _, _, ratios, *functions = cost_table(new, old, top=5)
+    assert ratios.split()[3:5] == ["1.100", "1.000"]
+    assert [line.split() for line in functions] == [["+160.0", "added"], ["-70.0", "gone"], ["+10.0", "grown"]]
+
+
+def test_requests_depend_only_on_their_seed():
+    for workload in WORKLOADS.values():
+        waves = workload.make_waves(Requests("one"), 1)
+        assert waves == workload.make_waves(Requests("one"), 1) != workload.make_waves(Requests("other"), 1)
+
+
+def test_bytecodes_are_counted_for_each_call_also_below_an_ignored_module():
+    def counted(calls):
+        def convert():
+            for _ in range(calls):
+                colorsys.rgb_to_yiq(0, 0, 0)
+
+        counter = BytecodeCounter(ignored_modules=(__name__,))
+        with counter.counting():
+            convert()
+        convert()
+        assert not any(name.startswith(__name__) for name in counter.by_function())
+        return counter.by_function()["colorsys:rgb_to_yiq"]
+
+    assert counted(100) == 100 * counted(1) > 1_000
