@@ -378,10 +378,12 @@ class Replicas:
         self._context.log.drop_partition(hosted.partition_id, hosted.replica.replica)
         durable = asyncio.Event()
         self._context.flusher.after_flush(durable.set)
-        # A full log waits for the very space that the files hold. After a crash the saved order repeats the drop.
-        while not (durable.is_set() or self._context.flusher.full):
-            await wait_at_most(durable, RETRY_SECONDS)
-        hosted.store.close()
+        try:
+            # A full log waits for the very space that the files hold. After a crash the saved order repeats the drop.
+            while not (durable.is_set() or self._context.flusher.full):
+                await wait_at_most(durable, RETRY_SECONDS)
+        finally:  # a node that stops closes only the stores that it still lists
+            hosted.store.close()
         ids = hosted.partition_id, hosted.replica.replica
         if self._stores.exists(*ids) or self._snapshots.newest(*ids):
             await self._executor.run(partial(self._remove_files, *ids))

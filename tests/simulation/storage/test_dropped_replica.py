@@ -1,9 +1,11 @@
-"""A dropped replica applies nothing more, whatever was in flight."""
+"""A dropped replica applies nothing more, whatever was in flight, and leaves no store open."""
 
 from __future__ import annotations
 
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.noticed import logged_errors
+from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.scenarios.bank import start
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.replication.effects import Effects
@@ -25,3 +27,24 @@ def test_a_late_flush_does_not_apply_a_commit_whose_prepare_was_discarded():
         await cluster.close()
 
     run_virtual(main())
+
+
+def test_a_node_that_is_killed_during_a_drop_can_open_the_store_again_in_the_same_process():
+    """LMDB refuses to open a store twice, which the node would report as damage."""
+
+    async def story(made):
+        await made.start()
+        member = made.node("node-a")
+        (hosted,) = member.hosted_all()
+        hosted.store.persist()
+        log_executor = member.executors[0]
+        log_executor.stall()
+        await made.client.call("DeleteTable", {"TableName": TABLE})
+        assert await made.cluster.until(lambda: hosted.dropped, 5.0)
+        await member.crash()
+        member.start()
+        assert await made.cluster.until(lambda: member.node.address and not member.hosted_all(), 5.0)
+
+    with logged_errors() as errors:
+        run(1, story)
+    assert not [record.getMessage() for record in errors]
