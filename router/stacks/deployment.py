@@ -77,7 +77,7 @@ class StackDeployment:
         self._before: dict[str, Definition] = {}  # by logical id: how each of them was, if it existed
         self._waiting: list[StackResource] = []  # those that need a stream which the stage STREAMS enables
         self._rerouted: set[str] = set()  # the logical ids of tables whose active Kinesis destination is replaced
-        self._rewound: set[str] = set()  # the UUIDs of the mappings that have made way for their replacements
+        self._rewound: dict[str, Definition] = {}  # by UUID: the options of the mappings that `_rewind` has deleted
         self._lasting: list[str] = []  # a sentence on each change that was made and cannot be undone
 
     async def begin(self) -> bool:
@@ -134,9 +134,10 @@ class StackDeployment:
         """Create a mapping whose predecessor must go first. This follows all stages, because its position is lost."""
         if (old := rewound_mapping(self._stack, new, self._calls.site())) is None:
             return
+        options = live_options(old, self._calls.site())
         await self._operation.remove(old)
-        self._rewound.add(old.fixed_id)
-        self._lasting.append(f"{new.logical_id}: The mapping has lost its position in the stream.")
+        self._rewound[old.fixed_id] = options
+        self._lasting.append(f"{new.logical_id}: The mapping has lost its position, and gets all records again.")
         await self._run_stage(new, Stage.MAPPINGS)
 
     async def _take_over(self) -> None:
@@ -348,11 +349,25 @@ class StackDeployment:
             await self._restore(resource)
             self._stack.resources[old.logical_id] = old
             self._operation.report("UPDATE_COMPLETE", "", old)
-        elif old.fixed_id in self._rewound or PROVIDERS[old.type].collides(old.definition, resource.definition):
+        elif old.fixed_id in self._rewound:
+            await self._undo_rewind(old)
+        elif PROVIDERS[old.type].collides(old.definition, resource.definition):
             await self._converge(old)
             self._complete(old)
         else:
             self._operation.report("UPDATE_COMPLETE", "", old)
+
+    async def _undo_rewind(self, old: StackResource) -> None:
+        """Create a deleted mapping again. It begins at the start of its stream, so that no waiting record is lost."""
+        declared = old.definition
+        from_start = declared | self._rewound[old.fixed_id] | {"StartingPosition": "TRIM_HORIZON"}
+        old.definition = from_start
+        await self._converge(old)
+        old.earlier = [from_start]
+        old.definition = from_start | {"StartingPosition": declared["StartingPosition"]}
+        await self._converge(old)
+        old.definition = declared
+        self._complete(old)
 
     async def _restore(self, resource: StackResource) -> None:
         """Give a resource the settings that it had before this deployment, whoever had made them."""

@@ -201,8 +201,9 @@ class StackOperation:
         return " ".join((*heading, *left, *draining))
 
     async def is_draining(self, resource: StackResource) -> bool:
-        """Return whether this is a replaced mapping that has records to deliver, or may have some."""
-        if resource.type != MAPPING or resource not in self.stack.replaced:
+        """Return whether this is a replaced or skipped mapping that has records to deliver, or may have some."""
+        is_superseded = resource in self.stack.replaced or resource.logical_id in self.stack.skipped
+        if resource.type != MAPPING or not is_superseded:
             return False
         try:
             return not await is_drained(resource.fixed_id, self.calls.context)

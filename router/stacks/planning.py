@@ -46,7 +46,7 @@ from trizone.router.stacks.table_provider import (
     check_new_replicas,
     own_table,
 )
-from trizone.router.stacks.takeover import taken_over, taken_parts
+from trizone.router.stacks.takeover import retention_warnings, taken_over, taken_parts
 from trizone.templates import kinds
 from trizone.templates.document import members
 from trizone.templates.policies import denials
@@ -158,6 +158,7 @@ def make_plan(
         for parent, resources, exports in taken:
             names = [each.logical_id for each in resources] + [f"the export {each}" for each in sorted(exports)]
             plan.warnings.append(f"This stack takes over {', '.join(names)} from the stack {parent}. AWS refuses that.")
+            plan.warnings += retention_warnings(resources, planner.resources.values())
         is_same_input = replace(wanted, capabilities=[]) == replace(stack.input, capabilities=[], former=[])
         plan.is_empty = not plan.changes and stack.status in SETTLED and is_same_input and outputs == stack.outputs
     # Mask the values of NoEcho parameters in every text that the caller will see.
@@ -264,8 +265,11 @@ class _Planner:
                 self.plan.changes.remove(change)
 
     def _yields_to(self, logical_id: str, duplicate: str) -> bool:
-        """Return whether a mapping is skipped because it is new and nested, and its duplicate is outside the stack."""
-        if StrictRule.NESTED_RESOURCE_TWICE in self._site.strict_rules or logical_id in self._stack.resources:
+        """Return whether a mapping is skipped: it is nested, new to its stream, and has a duplicate elsewhere."""
+        if StrictRule.NESTED_RESOURCE_TWICE in self._site.strict_rules:
+            return False
+        old = self._stack.resources.get(logical_id)
+        if old and old.definition["EventSourceArn"] == self.resources[logical_id].definition["EventSourceArn"]:
             return False
         own = {each.fixed_id for each in (*self._stack.resources.values(), *self._stack.replaced)}
         return self._template.is_nested(logical_id) and duplicate not in own and duplicate not in self.resources

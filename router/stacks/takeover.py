@@ -75,6 +75,16 @@ def taken_parts(site: Site, resources: Collection[StackResource], exports: Colle
     return [each for each in found if each.resources or each.exports]
 
 
+def retention_warnings(taken: Collection[StackResource], successors: Collection[StackResource]) -> list[str]:
+    """Return a warning for each table that its parent would retain, and that its new stack would delete."""
+    retained = {each.fixed_id for each in taken if each.type in TABLE_TYPES and each.deletion_policy != "Delete"}
+    return [
+        f"The table {each.physical_id} is no longer retained. Give {each.logical_id} the DeletionPolicy Retain."
+        for each in successors
+        if each.type in TABLE_TYPES and each.fixed_id in retained and each.deletion_policy == "Delete"
+    ]
+
+
 def forget_parts(parent: Stack, parts: NestedParts, successor: str, now: float) -> None:
     """Remove these parts from the parent's records, with an event for each resource."""
     for resource in (*parent.resources.values(), *parent.replaced):

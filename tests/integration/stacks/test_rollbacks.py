@@ -287,6 +287,22 @@ def test_a_mapping_comes_back_if_its_replacement_at_the_start_of_the_stream_fail
     assert (stack.deploy(**rewound), delivered(stack, cluster)) == ("UPDATE_COMPLETE", {"waiting"})
 
 
+def test_a_mapping_that_comes_back_has_its_waiting_records_and_the_options_set_by_hand(stack, cluster, refuse):
+    stack.deploy(Orders=table(**STREAM), Audit=mapping())
+    write(stack, "waiting")
+    api = cluster.client("lambda")
+    uuid = stack.physical("Audit")
+    api.update_event_source_mapping(UUID=uuid, Enabled=False, BatchSize=7)
+    refuse("CreateEventSourceMapping")
+    status = stack.deploy(Orders=table(**STREAM), Audit=mapping(StartingPosition="TRIM_HORIZON"))
+    assert status == "UPDATE_ROLLBACK_COMPLETE"
+    shown = api.get_event_source_mapping(UUID=uuid)
+    assert (shown["State"], shown["BatchSize"], shown["StartingPosition"]) == ("Disabled", 7, "LATEST")
+    api.update_event_source_mapping(UUID=uuid, Enabled=True)
+    assert delivered(stack, cluster) == {"waiting"}
+    assert stack.deploy(Orders=table(**STREAM), Audit=mapping()) == "unchanged"
+
+
 def test_only_a_stack_may_update_a_starting_position():
     with pytest.raises(ApiError, match="no such member"):
         check_members("UpdateEventSourceMapping", {"StartingPosition": "LATEST"})

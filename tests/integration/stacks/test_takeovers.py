@@ -118,6 +118,30 @@ def test_an_export_moves_unless_another_stack_imports_another_value(family, clus
     assert (family.child.deploy(sections, Own=table()), family.deploy_parent().changed) == ("CREATE_COMPLETE", False)
 
 
+@pytest.mark.slow
+def test_the_parent_follows_a_stream_that_the_takeover_replaced_and_keeps_its_waiting_records(family, cluster):
+    waiting = family.parent.physical("DbAudit")
+    orders = table(TableName=family.table, StreamSpecification={"StreamViewType": "NEW_IMAGE"})
+    assert family.deploy_child(Orders=orders) == "CREATE_COMPLETE"
+    describe = cluster.client("lambda").get_event_source_mapping
+    stream = family.child.table()["LatestStreamArn"]
+    for _ in range(2):
+        assert "DbAudit" in family.deploy_parent().skipped
+        assert describe(UUID=family.parent.physical("Watch"))["EventSourceArn"] == stream
+        assert describe(UUID=waiting)["EventSourceArn"] == family.first.outputs["Watched"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("policy", ["Delete", "Retain"])
+def test_a_takeover_warns_if_it_ends_the_retention_of_a_table(stack, cluster, tmp_path, policy):
+    parent = template(Db=nested("child.json") | {"DeletionPolicy": "Retain"})
+    child = template(Orders=table(TableName=stack.name) | {"DeletionPolicy": policy})
+    write(tmp_path, {"template.json": parent, "child.json": child})
+    cluster.deploy(tmp_path, f"{stack.name}-parent")
+    warnings = cluster.deploy(tmp_path / "child.json", stack.name).warnings
+    assert any("no longer retained" in each for each in warnings) == (policy == "Delete")
+
+
 def test_create_table_and_a_third_stack_are_refused(family, cluster):
     request = {name: value for name, value in table(TableName=family.table)["Properties"].items() if value}
     assert refusal(family.child.dynamodb.create_table, **request)[0] == "ResourceInUseException"
