@@ -14,6 +14,7 @@ from collections.abc import Mapping
 
 SECTIONS = ("global", "install", ":env:")
 """The sections that `pip install` reads. A later one takes precedence."""
+ALIASES = {"pypi-url": "index-url", "default-timeout": "timeout"}
 SINGLE_VALUES = {
     "index-url": ("UV_INDEX_URL",),
     "keyring-provider": ("UV_KEYRING_PROVIDER",),
@@ -39,7 +40,7 @@ def parse_settings(listing: str) -> dict[str, str]:
         key, quoted = line.split("=", 1)
         section, name = key.split(".", 1)
         if section in by_section and (value := ast.literal_eval(quoted)):
-            by_section[section][name] = value.strip()
+            by_section[section][ALIASES.get(name, name)] = value.strip()
     return {name: value for section in SECTIONS for name, value in by_section[section].items()}
 
 
@@ -50,13 +51,13 @@ def uv_environment(settings: Mapping[str, str], inherited: Mapping[str, str]) ->
         if name in LISTS:
             variable, separator = LISTS[name]
             variables[variable] = separator.join(value.split())
-        elif name in ("timeout", "default-timeout"):
+        elif name == "timeout":
             variables["UV_HTTP_TIMEOUT"] = str(max(1, round(float(value))))
         elif name in SINGLE_VALUES:
             variables |= dict.fromkeys(SINGLE_VALUES[name], value)
     if "extra-index-url" in settings:
         variables["UV_INDEX_STRATEGY"] = "unsafe-best-match"  # uv's name for searching all indexes, as pip does
-    return variables | {name: value for name, value in inherited.items() if name.startswith("UV_")}
+    return variables | {name: value for name, value in inherited.items() if name.startswith("UV_") and value}
 
 
 def uv_options(settings: Mapping[str, str]) -> list[str]:

@@ -37,10 +37,15 @@ def test_variables_beat_the_section_install_which_beats_the_global_one():
         ({"timeout": "59.9"}, {}, {"UV_HTTP_TIMEOUT": "60"}),
         ({"cert": "pip.pem"}, {"SSL_CERT_FILE": "all.pem"}, {"SSL_CERT_FILE": "pip.pem"}),
         ({"index-url": "pip"}, {"UV_INDEX_URL": "uv"}, {"UV_INDEX_URL": "uv"}),
+        ({"index-url": "pip"}, {"UV_INDEX_URL": ""}, {"UV_INDEX_URL": "pip"}),
     ],
 )
 def test_settings_become_variables(settings, inherited, expected):
     assert uv_environment(settings, inherited) == expected
+
+
+def test_the_other_name_of_the_index_setting_counts():
+    assert parse_settings(":env:.pypi-url='mirror'\nglobal.index-url='other'") == {"index-url": "mirror"}
 
 
 def test_settings_without_a_variable_become_options():
