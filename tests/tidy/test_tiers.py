@@ -12,7 +12,7 @@ from tests.tiers import plans
 from tests.tiers.budgets import Budget, excesses
 from tests.tiers.plans import PYTEST, Stage
 from tests.tiers.results import COLLECTION, Finished, Result, append_result, read_results
-from tests.tiers.resuming import fingerprint, finished_tests
+from tests.tiers.resuming import fingerprint, finished_tests, with_earlier_failure
 from tests.tiers.running import run_stages
 from tests.tiers.summary import has_passed, summary, verdict
 
@@ -143,6 +143,12 @@ def test_tests_that_may_share_a_cluster_are_finished_only_with_their_file():
 def test_a_resumed_tier_names_what_failed_before():
     stage = Finished("stage", 0, [Result("flaky", "failed", 0), Result("flaky", "passed", 0)])
     assert list(summary([stage]))[-2:] == ["Failed before an interruption, but not afterwards:", "  flaky"]
+
+
+@pytest.mark.parametrize(("first_status", "passes"), [(1, False), (2, True), (-9, True)])
+def test_a_resumed_stage_stays_failed_unless_it_was_itself_interrupted(tmp_path, first_status, passes):
+    with_earlier_failure(Finished("stage", first_status, []), tmp_path)
+    assert has_passed([with_earlier_failure(Finished("stage", 0, []), tmp_path)]) == passes
 
 
 def test_a_torn_result_hides_no_later_one(tmp_path):

@@ -19,7 +19,7 @@ from tests.tiers import plans
 from tests.tiers.budgets import BUDGETS, calibrated_total_s, excesses
 from tests.tiers.calibration import Calibration
 from tests.tiers.results import Finished
-from tests.tiers.resuming import fingerprint
+from tests.tiers.resuming import fingerprint, with_earlier_failure
 from tests.tiers.running import run_stages
 from tests.tiers.summary import has_passed, summary, verdict, was_interrupted
 
@@ -72,7 +72,7 @@ def _run_resumably(stages: Sequence[plans.Stage], arguments: Sequence[str], *, r
         if folder.exists():
             print("Resuming an interrupted run. Add --restart to ARGS to begin again.")
         folder.mkdir(exist_ok=True)
-        finished = run_stages(stages, arguments, folder)
+        finished = [with_earlier_failure(stage, folder) for stage in run_stages(stages, arguments, folder)]
         if was_interrupted(finished):
             print("\nThe same command resumes this run, as long as no file changes.")
         else:

@@ -7,8 +7,11 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from tests.tiers.plans import INDEPENDENT
-from tests.tiers.results import Result
+from tests.tiers.results import Finished, Result
+from tests.tiers.summary import NOTHING_SELECTED
 
+TESTS_FAILED = 1
+"""The exit status of pytest after a whole run with failures."""
 VARIABLE_PREFIXES = ("TRIZONE_", "UPGRADE_FROM", "PYTEST_ADDOPTS")
 """These environment variables change what the tests do."""
 
@@ -31,6 +34,19 @@ def finished_tests(selected: Sequence[str], earlier: Sequence[Result]) -> set[st
     open_files = {_file_of(test) for test in selected if outcomes.get(test) in (None, "failed")}
     passed = [test for test in selected if outcomes.get(test) == "passed"]
     return {test for test in passed if test.startswith(INDEPENDENT) or _file_of(test) not in open_files}
+
+
+def with_earlier_failure(stage: Finished, folder: Path) -> Finished:
+    """Note in `folder` if the stage came to its end and failed, and return it as failed if it ever did.
+
+    No interruption has caused such a failure, so a luckier second attempt must not hide it.
+    """
+    note = folder / f"{stage.name}.failed"
+    if stage.status == TESTS_FAILED:
+        note.touch()
+    if note.exists() and stage.status in (0, NOTHING_SELECTED):
+        return stage._replace(status=TESTS_FAILED)
+    return stage
 
 
 def _file_of(test: str) -> str:
