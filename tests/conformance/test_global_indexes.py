@@ -385,6 +385,7 @@ def active(client: Client, table: str) -> Any:
     return until(lambda: client.describe_table(TableName=table)["Table"], ready)
 
 
+@pytest.mark.extended
 def test_an_index_is_added_to_a_full_table_while_it_is_written(client: Client) -> None:
     """The request defines only the new keys. The backfill skips items without valid index keys."""
     name = create(client, ("p:S",), ())

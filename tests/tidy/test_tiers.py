@@ -92,6 +92,7 @@ def run_tier(*arguments):
     return done.returncode, done.stdout
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("sample")
 def test_the_cpu_of_a_child_process_fails_a_tier_only_if_the_budget_is_enforced(tmp_path):
     child = [sys.executable, "-c", "sum(range(10**7))"]
@@ -122,6 +123,7 @@ def test_a_budget_bounds_each_test_and_their_sum_in_calibrated_seconds(costs, sl
     assert [sentence.partition(" took")[0] for sentence in found] == culprits
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("sample")
 def test_the_full_tier_resumes_after_a_kill_and_begins_again_after_its_end(tmp_path):
     (tmp_path / "test_first.py").write_text("def test_once(): print('ran', file=open('log', 'a'), flush=True)")

@@ -6,7 +6,7 @@ import time
 from typing import Self
 
 PAUSE_S = 1.0
-REFERENCE_LOOP_S = 0.010
+REFERENCE_LOOP_S = 0.0065
 """The CPU time of `_loop` on a machine whose CPU seconds equal calibrated seconds."""
 
 

@@ -11,6 +11,8 @@ from trizone.dynamo.strict import StrictRule
 from trizone.router.items import statement_reads
 from trizone.router.partiql.next_token import fingerprint
 
+pytestmark = pytest.mark.extended
+
 OVERLAP = "Overlapping conditions with range keys are not supported in where clause"
 TOO_MANY = "Too many decomposed read operations for a given query."
 WRONG_TYPE = "Key attribute's data type should match its data type in table's schema: Key "

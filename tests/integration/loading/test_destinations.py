@@ -16,6 +16,8 @@ from trizone.errors import CommandError
 from trizone.loading import worker
 from trizone.loading.options import ImportOptions
 
+pytestmark = pytest.mark.extended
+
 AWS_ID = "A" * 26 + "VV4KQNSO5AEMVJF66Q9ASUAAJG"
 AWS_HEADERS = {"Server": "Server", "x-amzn-RequestId": AWS_ID}
 

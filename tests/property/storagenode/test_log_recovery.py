@@ -242,6 +242,7 @@ def open_log(disk: Disk, *, machine_crashed: bool) -> tuple[NodeLog, Recovered]:
     return NodeLog.open(disk, "log", machine_crashed=machine_crashed, segment_bytes=SEGMENT)
 
 
+@pytest.mark.extended
 @examples(60)
 @given(seeds)
 def test_every_flushed_record_comes_back_and_nothing_else(seed: int) -> None:

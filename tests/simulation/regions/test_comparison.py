@@ -11,6 +11,8 @@ from tests.simulation.harness.linked_regions import EAST, TABLE, WEST, run
 from tests.simulation.harness.noticed import logged_errors
 from trizone.replicator.link import Link
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("fate", ["late", "lost"])
 def test_only_a_lost_write_is_an_error(fate, monkeypatch):

@@ -13,6 +13,8 @@ from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 
+pytestmark = pytest.mark.extended
+
 
 def replicas(world):
     return [hosted for member in world.cluster.nodes for hosted in member.hosted_all()]

@@ -22,6 +22,8 @@ from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import distinct, tiered
 from trizone.router.http.messages import HttpRequest, HttpResponse
 
+pytestmark = pytest.mark.extended
+
 ITEMS = 6
 STEP_SECONDS = 0.001
 STEPS = 24
@@ -52,7 +54,6 @@ def test_without_its_mutant_a_plan_finds_nothing(name: str) -> None:
     assert not outcome.violations, outcome.report()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("victim", ["router", "node-a", "node-b", "node-c"])
 def test_a_crash_at_any_step_leaves_a_transaction_whole(victim: str) -> None:
     with tempfile.TemporaryDirectory(prefix="trizone-simulation-") as folder:

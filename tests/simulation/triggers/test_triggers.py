@@ -9,6 +9,8 @@ from tests.simulation.mutants.triggers import MUTANTS, SPLITTING, finding_seed
 from tests.simulation.scenarios.triggers import draw_triggers, run_triggers
 from tests.support.tiers import distinct, tiered
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("seed", tiered(fresh_seeds(1), slow=TRIGGERS_FAILED))
 def test_no_promise_is_broken(seed):

@@ -29,6 +29,8 @@ except ImportError:
     from backports import zstd
 from trizone.router.transfers.object_rows import ObjectRows
 
+pytestmark = pytest.mark.extended
+
 MANY = 100_000
 
 

@@ -29,6 +29,8 @@ from trizone.local.progress import ignore_progress
 from trizone.router.transfers import object_rows
 from trizone.router.transfers.file_load import list_objects
 
+pytestmark = pytest.mark.extended
+
 SEED = 7
 PACKED = samples.packed_files()
 WHOLE_MEMBERS = {

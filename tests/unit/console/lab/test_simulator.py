@@ -12,6 +12,8 @@ from trizone.console.lab.simulator import shop_outcome
 from trizone.design.file.reading import design_of, document_of
 from trizone.design.file.writing import toml_text
 
+pytestmark = pytest.mark.extended
+
 ANSWER = ShopChoice("customerId", "orderKey")
 BY_STORE, BY_ID, BY_STATUS = "A store's orders", "An order by its id", "All orders in one status"
 
@@ -20,7 +22,6 @@ def met(choice):
     return [each.is_met for each in shop_outcome(choice).goals]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("choice", "busiest", "verdict"),
     [
@@ -48,7 +49,6 @@ def test_the_answer_solves_the_challenge_and_leaves_three_queries():
     assert "sparse or sharded" in outcome.queries[BY_STATUS].remedy
 
 
-@pytest.mark.extended
 def test_the_date_alone_is_not_unique_and_the_id_alone_gives_no_periods():
     by_date, by_id = (shop_outcome(ShopChoice("customerId", key)) for key in ("orderDate", "orderId"))
     assert "overwrite" in by_date.overwrites.text
@@ -58,7 +58,6 @@ def test_the_date_alone_is_not_unique_and_the_id_alone_gives_no_periods():
     assert "the date must come first" in by_id.hint
 
 
-@pytest.mark.extended
 def test_filtering_a_constant_partition_serves_no_query_even_when_it_is_sharded():
     assert met(ShopChoice("status", "orderKey")) == [False, True, False, False]
     sharded = ShopChoice("status", "orderKey", suffix="random", shards=8)
@@ -74,13 +73,11 @@ def test_a_lower_rate_cools_the_bars_but_does_not_solve_the_challenge():
     assert "Raise the rate" in outcome.hint
 
 
-@pytest.mark.extended
 def test_only_a_computed_suffix_finds_an_order_with_one_read():
     assert "takes 8 requests" in shop_outcome(ShopChoice("status", "orderKey", suffix="random", shards=8)).sharding
     assert "takes 1 request," in shop_outcome(ShopChoice("status", "orderKey", suffix="computed", shards=8)).sharding
 
 
-@pytest.mark.extended
 def test_indexes_serve_the_other_queries_with_bars_and_costs_of_their_own():
     indexes = IndexChoice("storeId"), IndexChoice("orderId", projection="KEYS_ONLY"), IndexChoice("status", shards=8)
     outcome = shop_outcome(ShopChoice("customerId", "orderKey", indexes=indexes))
