@@ -50,11 +50,11 @@ def uv_environment(settings: Mapping[str, str], inherited: Mapping[str, str]) ->
     for name, value in settings.items():
         if name in LISTS:
             variable, separator = LISTS[name]
-            variables[variable] = separator.join(value.split())
+            variables[variable] = separator.join(map(os.path.expanduser, value.split()))
         elif name == "timeout":
             variables["UV_HTTP_TIMEOUT"] = str(max(1, round(float(value))))
         elif name in SINGLE_VALUES:
-            variables |= dict.fromkeys(SINGLE_VALUES[name], value)
+            variables |= dict.fromkeys(SINGLE_VALUES[name], os.path.expanduser(value))
     if "extra-index-url" in settings:
         variables["UV_INDEX_STRATEGY"] = "unsafe-best-match"  # uv's name for searching all indexes, as pip does
     return variables | {name: value for name, value in inherited.items() if name.startswith("UV_") and value}

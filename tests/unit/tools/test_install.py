@@ -32,7 +32,7 @@ def test_variables_beat_the_section_install_which_beats_the_global_one():
 @pytest.mark.parametrize(
     ("settings", "inherited", "expected"),
     [
-        ({"find-links": "/a\n/b"}, {}, {"UV_FIND_LINKS": "/a,/b"}),
+        ({"find-links": "~/a\n/b"}, {}, {"UV_FIND_LINKS": os.path.expanduser("~/a,/b")}),
         ({"extra-index-url": "a\nb"}, {}, {"UV_EXTRA_INDEX_URL": "a b", "UV_INDEX_STRATEGY": "unsafe-best-match"}),
         ({"timeout": "59.9"}, {}, {"UV_HTTP_TIMEOUT": "60"}),
         ({"cert": "pip.pem"}, {"SSL_CERT_FILE": "all.pem"}, {"SSL_CERT_FILE": "pip.pem"}),
