@@ -309,7 +309,7 @@ class StackTemplate:
             if existing is None or not existing.is_foreign:
                 return None
             self._names.foreign_tables[logical_id] = (str(name), existing)
-            note = f"The table {name} exists outside this stack; delete it or its stack, or deploy with --adopt-tables."
+            note = f"The table {name} exists outside this stack; if no other stack owns it, deploy with --adopt-tables."
         except UnknownValueError as error:
             note = error.reason
         self.withheld[logical_id] = note
