@@ -46,7 +46,7 @@ def main(arguments: list[str] | None = None) -> int:
 
 def _check() -> int:
     baseline = decode_baseline(BASELINE.read_text(encoding="utf-8"))
-    changes = parse_changes(BUDGETS.read_text(encoding="utf-8"))
+    changes = parse_changes(BUDGETS.read_bytes())
     costs = measure(THIS_CHECKOUT)
     comparisons = list(compare(costs, baseline, changes, PYTHON))
     print(*cost_table(costs, {}, top=0), *verdict(comparisons, PYTHON), sep="\n")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import tomllib
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -11,6 +10,7 @@ from typing import Any, Final
 from bench.cost.baseline import Baseline, recorded_name
 from bench.cost.counts import COUNTS, CostError, Costs
 from bench.cost.workloads import WORKLOADS
+from trizone.cluster.runtime.text_files import TextError, parse_toml
 
 MARGIN: Final = 1.02
 REASON_WORDS_MIN: Final = 5
@@ -40,11 +40,11 @@ class Comparison:
         return 0.0 if self.budget is None else max(0.0, self.measured - self.budget)
 
 
-def parse_changes(text: str) -> list[Change]:
-    """Read the text of `budgets.toml`. Raises CostError, for example if a change has no reason."""
+def parse_changes(content: bytes) -> list[Change]:
+    """Read the content of `budgets.toml`. Raises CostError, for example if a change has no reason."""
     try:
-        document = tomllib.loads(text)
-    except tomllib.TOMLDecodeError as error:
+        document = parse_toml(content)
+    except TextError as error:
         raise CostError(f"budgets.toml is not valid TOML: {error}.") from None
     entries = document.pop("change", [])
     if document or not isinstance(entries, list) or not all(isinstance(entry, dict) for entry in entries):
@@ -58,7 +58,10 @@ def _parse_entry(entry: dict[str, Any]) -> Iterator[Change]:
         raise CostError(f"Give each change in budgets.toml a reason of at least {REASON_WORDS_MIN} words.")
     for workload, amounts in entry.items():
         if workload not in WORKLOADS or not isinstance(amounts, dict):
-            raise CostError(f"Write {workload} in budgets.toml as a workload and a count, like put.bytecodes.")
+            raise CostError(
+                f"Write {workload} in budgets.toml as a workload and a count, like put.bytecodes. "
+                f"The workloads are {', '.join(WORKLOADS)}."
+            )
         for count, amount in amounts.items():
             if count not in COUNTS:
                 raise CostError(f"Replace {count} in budgets.toml with one of {', '.join(COUNTS)}.")

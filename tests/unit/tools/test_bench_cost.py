@@ -107,7 +107,7 @@ def test_recording_keeps_the_bytecodes_of_other_pythons():
 
 
 def test_the_committed_files_cover_every_workload():
-    parse_changes(command.BUDGETS.read_text())
+    parse_changes(command.BUDGETS.read_bytes())
     baseline = decode_baseline(command.BASELINE.read_text())
     for workload in WORKLOADS:
         assert baseline[workload].keys() >= {"bytecodes 3.11", "bytecodes 3.12", "bytecodes 3.13", *COUNTS[1:]}
