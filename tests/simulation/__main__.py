@@ -13,6 +13,7 @@ from pathlib import Path
 from tests.simulation.harness.seeds import for_seed
 from tests.simulation.scenarios.backups import BackupsPlan, run_backups
 from tests.simulation.scenarios.encryption import draw_encryption, run_encryption
+from tests.simulation.scenarios.lazy import draw_lazy, run_lazy
 from tests.simulation.scenarios.overload import draw_overload, run_overload
 from tests.simulation.scenarios.regions import RegionsPlan, run_regions
 from tests.simulation.scenarios.scale import draw_scale, run_scale
@@ -34,6 +35,7 @@ SCENARIOS = {
     "encryption": (draw_encryption, run_encryption),
     "vectors": (draw_vectors, run_vectors),
     "scale": (draw_scale, run_scale),
+    "lazy": (draw_lazy, run_lazy),
 }
 """For each, the plan of a seed and the function that runs it."""
 HUNG_S = 1800
@@ -46,7 +48,8 @@ def main() -> int:
         "--scenario",
         choices=tuple(SCENARIOS),
         default="storm",
-        help="one cluster, several, a strong table, many splits, overload, triggers, backups, keys, vectors or size",
+        help="one cluster, several, a strong table, many splits, overload, triggers, backups, keys, vectors, size "
+        "or lazy partitions",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

@@ -66,10 +66,10 @@ def topology_of(cluster: SimulatedCluster) -> Topology:
 def converged(cluster: SimulatedCluster, except_for: Container[int] = ()) -> bool:
     """Whether each partition has its replicas and a serving leader, and everything is applied everywhere."""
     replicas = replicas_of(cluster)
-    return bool(replicas) and all(
+    return (bool(replicas) or cluster.is_lazy) and all(
         _is_settled(partition, replicas.get(partition.id, []))
-        for partition in topology_of(cluster).partitions.values()
-        if partition.state in IN_USE and partition.id not in except_for
+        for partition in _in_use(cluster, replicas)
+        if partition.id not in except_for
     )
 
 
@@ -77,10 +77,16 @@ def all_served(cluster: SimulatedCluster) -> bool:
     """Whether each partition has a leader that serves."""
     replicas = replicas_of(cluster)
     return all(
-        any(hosted.serving for hosted in replicas.get(partition.id, ()))
-        for partition in topology_of(cluster).partitions.values()
-        if partition.state in IN_USE
+        any(hosted.serving for hosted in replicas.get(partition.id, ())) for partition in _in_use(cluster, replicas)
     )
+
+
+def _in_use(cluster: SimulatedCluster, opened: Container[int]) -> Iterator[Partition]:
+    """Yield the partitions that must have replicas. A lazy one has none before its first request."""
+    for partition in topology_of(cluster).partitions.values():
+        is_unused = cluster.is_lazy and partition.is_lazy() and partition.id not in opened
+        if partition.state in IN_USE and not is_unused:
+            yield partition
 
 
 def _is_settled(partition: Partition, members: list[HostedReplica]) -> bool:

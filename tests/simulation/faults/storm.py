@@ -90,6 +90,8 @@ class Storm:
         self.over = False
         self.keeps_down = False
         """Whether nothing is started again for now."""
+        self.is_held_back = False
+        """Whether no fault is injected for now."""
         self._back: dict[str, float] = {}
         self._kinds: dict[str, Callable[[], Coroutine[Any, Any, None]]] = {
             "kill node": self._kill_node,
@@ -147,7 +149,9 @@ class Storm:
             self.over = True
 
     def inject(self, kind: str) -> None:
-        """Start one fault now."""
+        """Start one fault now, unless the storm is held back."""
+        if self.is_held_back:
+            return
         self.counts[kind] += 1
         self.cluster.trace.note(f"fault: {kind}")
         self.cluster.start_work(self._kinds[kind]())

@@ -36,6 +36,8 @@ class SimulatedClient:
         self.loss = 0.0
         self.waits_for_keys = True
         """Whether it retries when a key is disabled."""
+        self.routers = cluster.routers
+        """The routers that it chooses from."""
         self._quiet_until = 0.0
         self._cluster = cluster
         self._random = cluster.random(name)
@@ -103,8 +105,7 @@ class SimulatedClient:
         fate = "whole"
         if self.loss and self._random.random() < self.loss:
             fate = self._random.choice(("request lost", "answer lost"))
-        routers = self._cluster.routers
-        router = self._random.choice([router for router in routers if router.ready] or routers)
+        router = self._random.choice([router for router in self.routers if router.ready] or self.routers)
         try:
             async with asyncio.timeout(timeout_s):
                 await self._travel()

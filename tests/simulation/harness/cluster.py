@@ -170,6 +170,7 @@ class NodeMember(Member):
             ring=self._cluster.keys.ring(self.name, self.clock),
             checkpoints=OFTEN,
             restored_at_start_bytes=1 << 30 if self.name == "node-a" else 0,
+            lazy_partitions=self._cluster.is_lazy,
         )
         self.node = StorageNode(self._settings, seams)
         process.start(self._live(self.node))
@@ -329,7 +330,15 @@ class AutoAdminMember(Member):
         executor = SimulatedExecutor(Random(self._random.getrandbits(62)))
         ring = self._cluster.keys.ring(self.name, self.clock)
         self.service = AutoAdmin(
-            self._settings, self._state, transport, executor, self.clock, self.seeded(), self._cluster.storage, ring
+            self._settings,
+            self._state,
+            transport,
+            executor,
+            self.clock,
+            self.seeded(),
+            self._cluster.storage,
+            ring,
+            lazy_partitions=self._cluster.is_lazy,
         )
         process.start(self.service.start())
 
@@ -425,6 +434,8 @@ class SimulatedCluster:
         self.keys = SimulatedKeys(self.random("keys"))
         self.totals: Counter[str] = Counter()
         """What the nodes did in all their lives: elections won, snapshots taken and installed."""
+        self.is_lazy = False
+        """Whether services that start now have lazy partitions."""
         self.closed = False
         self.failures: list[str] = []
         self.server_errors: list[str] = []

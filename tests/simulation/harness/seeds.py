@@ -42,6 +42,9 @@ ENCRYPTION_FAILED: Final = (820077, 840079, 920134)
 OVERLOAD_FAILED: Final = (860156,)
 """The same for `--scenario overload`."""
 
+LAZY_FAILED: Final = (45, 121, 124, 241)
+"""The same for `--scenario lazy`."""
+
 _FAILED_PLAIN: Final = frozenset((*STORM_FAILED[: STORM_FAILED.index(27476439204) + 1], 37))
 """These failed before there was encryption, and keep their runs."""
 

@@ -72,7 +72,7 @@ class Outcome:
 
 def run_bank(seed: int, plan: Plan | None = None, mutate: Mutate = nullcontext) -> Outcome:
     """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
-    return run_scenario(lambda folder: _Bank(seed, plan or Plan(), folder), mutate).outcome()
+    return run_scenario(lambda folder: BankScenario(seed, plan or Plan(), folder), mutate).outcome()
 
 
 @dataclass
@@ -90,7 +90,9 @@ class _Share:
         await self.random.choices(work, (4, 5, 1))[0]()
 
 
-class _Bank(Scenario):
+class BankScenario(Scenario):
+    """One run with transactions."""
+
     def __init__(self, seed: int, plan: Plan, folder: Path) -> None:
         super().__init__(seed, plan, plan.shape or draw_shape(Random(f"{seed}/shape")), folder)
         self._bank = Bank()

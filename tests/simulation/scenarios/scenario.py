@@ -97,6 +97,10 @@ class Scenario(ABC):
     def check(self) -> None:
         """Add to `violations` what the histories and the replicas' rows show."""
 
+    async def disturb(self) -> None:
+        """Inject faults while the clients work. Raises Failed."""
+        await self.storm.run(self._plan.seconds)
+
     async def main(self) -> None:
         """All phases."""
         try:
@@ -141,7 +145,7 @@ class Scenario(ABC):
         self.cluster.start_work(Splitter(self.storm).run())
         if self._plan.plain_seconds:
             working.append(asyncio.ensure_future(turn_on_encryption(self.storm, self._plan.plain_seconds)))
-        await self.storm.run(self._plan.seconds)
+        await self.disturb()
         over.set()
         await self.storm.heal()
         await asyncio.wait(working)  # which takes them no longer than their timeout

@@ -88,10 +88,12 @@ class Plan(StormPlan):
 
 def run_storm(seed: int, plan: Plan | None = None, mutate: Mutate = nullcontext) -> Outcome:
     """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
-    return run_scenario(lambda folder: _Storm(seed, plan or Plan(), folder), mutate).outcome()
+    return run_scenario(lambda folder: ItemScenario(seed, plan or Plan(), folder), mutate).outcome()
 
 
-class _Storm(Scenario):
+class ItemScenario(Scenario):
+    """One run with the mixed workload of items."""
+
     def __init__(self, seed: int, plan: Plan, folder: Path) -> None:
         super().__init__(seed, plan, plan.shape or draw_shape(Random(f"{seed}/shape")), folder)
         self._features = plan.features or draw_features(Random(f"{seed}/features"))

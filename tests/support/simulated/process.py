@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from contextvars import Context, ContextVar, copy_context
 from typing import Any
 
@@ -42,6 +43,15 @@ class Process:
     def call(self, function: Callable[..., object], *arguments: object) -> None:
         """Call `function` soon, as part of this process."""
         asyncio.get_running_loop().call_soon(function, *arguments, context=self.context)
+
+    @contextmanager
+    def entered(self) -> Iterator[None]:
+        """Let the tasks and timers that are made within the block belong to this process."""
+        token = _PROCESS.set(self)
+        try:
+            yield
+        finally:
+            _PROCESS.reset(token)
 
     def adopt(self, task: asyncio.Task[Any]) -> None:
         """A task was made in this process's context."""
