@@ -342,11 +342,15 @@ class NodeLog:
 
     def snapshot_position(self, partition: int) -> int:
         """The position of a partition's latest durable snapshot. Raises KeyError for an unknown partition."""
-        return self._index.replicas[partition].snapshot_position
+        return 0 if self._is_unwritten(partition) else self._index.replicas[partition].snapshot_position
 
     def segment_needed(self, partition: int, position: int) -> int | None:
         """The oldest segment with an entry at or after `position`; None if there is none. Raises KeyError likewise."""
-        return self._index.replicas[partition].positions.segment_of(position)
+        return None if self._is_unwritten(partition) else self._index.replicas[partition].positions.segment_of(position)
+
+    def _is_unwritten(self, partition: int) -> bool:
+        """Return whether a partition's opening still waits for its flush. A lazy replica is in use before that."""
+        return partition not in self._index.replicas and partition in self._opened
 
     def partitions(self) -> list[int]:
         """Every partition that the log knows here."""

@@ -190,9 +190,9 @@ class Replicas:
     def follow(self, partition: Partition, topology: Topology) -> None:
         """Open or drop this partition's replica as the catalog requires."""
         hosted = self._hosted.get(partition.id)
+        if hosted is None and partition.is_lazy():
+            return  # also after laziness has ended: a saved catalog may list lazy partitions that were deleted since
         if hosted is None and self._context.lazy_partitions and partition.began_lazy():
-            if partition.is_lazy():
-                return
             hosted = self.find_or_open(partition.id)
         place = self._place(partition)
         for member in partition.replicas if place is not None or hosted is not None else ():

@@ -25,6 +25,23 @@ async def add_all_followers(admin: Callable[[], AutoAdmin], nodes: _Nodes, *, fo
         batch = waiting[start : start + BATCH_SIZE]
         await admin().add_followers(batch)
         await _await_followers(batch, lambda: admin().topology, nodes)
+    if for_good:
+        await _await_drops(admin().topology, nodes)
+
+
+async def _await_drops(topology: Topology, nodes: _Nodes) -> None:
+    """Wait until the replicas of deleted lazy partitions are gone. No order would repeat their drop after a kill."""
+    now = asyncio.get_running_loop().time
+    deadline = now() + STALL_TIMEOUT_S
+    while late := [node.settings.name for node in nodes() if _has_drops_left(node, topology)]:
+        if now() > deadline:
+            raise unavailable(f"Storage node {late[0]} could not drop the partitions of deleted tables")
+        await asyncio.sleep(POLL_INTERVAL_S)
+
+
+def _has_drops_left(node: StorageNode, topology: Topology) -> bool:
+    is_dropping = any(node.topology.partition(partition) is None for partition in node.replicas.changing)
+    return is_dropping or node.topology.at < topology.at
 
 
 async def _await_followers(waiting: list[int], topology: Callable[[], Topology], nodes: _Nodes) -> None:
