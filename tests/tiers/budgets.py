@@ -23,6 +23,7 @@ EXPENSIVE_STANDARD_TESTS = {
     "tests/released/test_interfaces.py": 45,
     "tests/integration/single_process/test_suites.py::test_a_suite_for_moto_runs_unchanged": 20,
     "tests/integration/single_process/test_server.py": 15,
+    "tests/simulation/control_plane/test_lazy_partitions.py": 15,
     # Fresh seeds differ in their length.
     "tests/simulation/encryption/test_encryption.py::test_no_guarantee_is_broken": 30,
     "tests/simulation/regions/test_regions.py": 30,
