@@ -31,6 +31,8 @@ from bench.lag import row
 from bench.peers import INDEXED, compare, running
 from bench.transactions import TRANSACTIONS
 
+pytestmark = pytest.mark.extended
+
 
 async def test_every_workload_is_measured(
     trizone: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch

@@ -19,6 +19,8 @@ from trizone.cluster.runtime import tasks
 from trizone.launcher import services
 from trizone.launcher.services import Services
 
+pytestmark = pytest.mark.extended
+
 RESTARTING = {
     "router.jobs.runner.JobRunner._watch_catalog": "job_watch",
     "router.service.watch_policies": "policy_watch",

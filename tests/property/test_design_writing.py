@@ -15,6 +15,8 @@ from trizone.design.file.writing import constant, plain_item, toml_text
 from trizone.design.sample import Sample
 from trizone.dynamo.values import AttributeValue, canonical_value
 
+pytestmark = pytest.mark.extended
+
 ODD = ["$M", "$NULL", "$SS", "$B", "value", "items", "count", "{a}", "{{", '"""', "\\u0041", "\n# x", "\x7f\ufeff\r"]
 TEXTS = st.sampled_from(ODD) | st.text(max_size=8)
 NAMES = TEXTS.filter(lambda name: name not in ("", "id"))

@@ -22,17 +22,16 @@ EXPENSIVE_STANDARD_TESTS = {
     "tests/chaos/test_kills.py": 45,
     "tests/released/test_interfaces.py": 45,
     "tests/integration/single_process/test_suites.py::test_a_suite_for_moto_runs_unchanged": 20,
-    "tests/integration/single_process/test_server.py": 15,
+    "tests/integration/single_process/test_server.py": 20,
+    "tests/integration/check/test_example.py": 15,
+    "tests/tidy/test_import": 15,
     "tests/simulation/control_plane/test_lazy_partitions.py": 15,
     # Fresh seeds differ in their length.
-    "tests/simulation/encryption/test_encryption.py::test_no_guarantee_is_broken": 30,
-    "tests/simulation/regions/test_regions.py": 30,
     "tests/simulation/regions/test_strong.py::test_the_invariants_hold": 30,
-    "tests/simulation/splits/test_splits.py": 30,
 }
 BUDGETS = {
     "standard": Budget(total_s=400, test_s=8, exceptions=EXPENSIVE_STANDARD_TESTS),
-    "extended": Budget(total_s=850, test_s=45, exceptions={}),
+    "extended": Budget(total_s=900, test_s=45, exceptions={"tests/integration/console/test_pages.py": 75}),
 }
 
 

@@ -24,6 +24,8 @@ from trizone.formats.manifests import FILES, Export, data_files
 from trizone.router.jobs.table_scan import RecordPage
 from trizone.router.transfers.export_writer import ExportState, ExportWriter
 
+pytestmark = pytest.mark.extended
+
 BUCKETS: dict[str, dict[str, bytes]] = defaultdict(dict)
 REFUSED: list[str] = []
 BAD_PAGES = {

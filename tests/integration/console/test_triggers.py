@@ -17,6 +17,8 @@ from trizone.console.session import ConsoleSession
 from trizone.console.trigger_watch import TriggerWatch
 from trizone.dynamo.errors import ApiError
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def cluster():

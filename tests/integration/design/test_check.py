@@ -8,6 +8,8 @@ import pytest
 
 from tests.support.samples.designs import EXAMPLES
 
+pytestmark = pytest.mark.extended
+
 SHOP = (EXAMPLES / "food-shop.toml").read_text()
 WITH_A_WARNING = """
 import atexit, logging, runpy

@@ -10,6 +10,8 @@ from botocore.exceptions import ClientError, WaiterError
 from tests.integration.faults.programs import INDEXES, STREAM, create_table, definition, ids, key, put, puts
 from tests.support.launching import eventually
 
+pytestmark = pytest.mark.extended
+
 LONG = 600
 OFTEN = {"Delay": 0.02, "MaxAttempts": 3000}
 IN_USE, MISSING, NO_TABLE = "ResourceInUseException", "ResourceNotFoundException", "TableNotFoundException"

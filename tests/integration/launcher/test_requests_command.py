@@ -15,6 +15,8 @@ from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.errors import AccessError
 
+pytestmark = pytest.mark.extended
+
 
 def test_requests_are_printed_as_they_come(trizone_cluster, trizone_client):
     client = trizone_client

@@ -15,6 +15,8 @@ from tests.support.launching import eventually, running
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 
+pytestmark = pytest.mark.extended
+
 VIOLATIONS = [{"NULL": True}, {"N": "1"}, {"S": ""}, {"S": "x" * 2_049}, {"L": []}]
 
 

@@ -22,6 +22,8 @@ from trizone.console.model.templates import cloudformation
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.router.stacks.calls import StackCalls
 
+pytestmark = pytest.mark.extended
+
 POLICY = {"Statement": [{"Effect": "Allow", "Principal": "*", "Action": "dynamodb:*", "Resource": "*"}]}
 EVERYTHING = {
     **TTL,
@@ -73,14 +75,12 @@ ALL_ON = {
 STACK_TAGS = {"Tags": [{"Key": "stage", "Value": "test"}]}
 
 
-@pytest.mark.extended
 def test_a_new_table_has_all_its_properties_and_a_second_deployment_changes_nothing(stack):
     assert stack.deploy(None, STACK_TAGS, Orders=table(**EVERYTHING)) == "CREATE_COMPLETE"
     assert settings(stack) == ALL_ON
     assert stack.deploy(Orders=table(**EVERYTHING)) == "unchanged"
 
 
-@pytest.mark.extended
 def test_settings_are_turned_on_and_off_in_place_and_others_tags_stay(stack):
     stack.deploy(Orders=table())
     name = stack.fill()

@@ -9,6 +9,8 @@ from tests.support.samples.stacks import STREAM, TTL, table
 from trizone import Cluster
 from trizone.router.stacks.calls import StackCalls
 
+pytestmark = pytest.mark.extended
+
 KINESIS = FakeKinesis("first", "second")
 
 

@@ -23,6 +23,8 @@ from trizone.dynamo.errors import unavailable
 from trizone.dynamo.strict import StrictRule
 from trizone.router.stacks.operation import StackOperation
 
+pytestmark = pytest.mark.extended
+
 
 class Family:
     """A deployed parent that watches the table of its nested template, and a stack for that template by itself."""

@@ -6,6 +6,8 @@ import pytest
 
 from tests.property.worlds.regions import STEPS, world
 
+pytestmark = pytest.mark.extended
+
 SEEDS = 60
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from itertools import accumulate, islice
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -16,6 +17,8 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import SCHEMA, Applied, OperationIdRow, Store, WriteBatch
+
+pytestmark = pytest.mark.extended
 
 short_keys = st.binary(max_size=3)
 """Few, so that puts meet and prefixes of each other are common."""

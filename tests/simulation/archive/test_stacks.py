@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from base64 import b64encode
 
+import pytest
+
 from tests.simulation.archive.stories import problems, run, watch
 from tests.simulation.harness.keys import DEFAULT_KEY, OTHER_KEYS
 from tests.simulation.scenarios.histories import TABLE
@@ -17,6 +19,8 @@ from trizone.cluster.features import Feature
 from trizone.cluster.internal_rows import InternalRows
 from trizone.cluster.objects.store import StoreFullError
 from trizone.cluster.stack_rows import STACK_PREFIX, STACKS
+
+pytestmark = pytest.mark.extended
 
 
 async def store_stacks(copy, **bodies):

@@ -11,6 +11,8 @@ from tests.simulation.harness.replicas import leader, replica
 from tests.simulation.harness.snapshot_cluster import run
 from trizone.storagenode.replicas.elections import LEAD_BEFORE_HAND_OVER_S
 
+pytestmark = pytest.mark.extended
+
 
 async def crash(_, node):
     await node.crash()

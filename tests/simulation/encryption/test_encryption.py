@@ -13,8 +13,9 @@ from tests.simulation.mutants.encryption import CALM, CHANGING, MUTANTS
 from tests.simulation.scenarios.encryption import run_encryption
 from tests.support.tiers import tiered
 
+pytestmark = pytest.mark.extended
 
-@pytest.mark.extended
+
 @pytest.mark.parametrize("story", STORIES)
 def test_story(story):
     tell(story)

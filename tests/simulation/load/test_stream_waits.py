@@ -13,6 +13,8 @@ from trizone.router.streams.shards import read_shard
 from trizone.storagenode.replicas.applier import GATHER_SECONDS
 from trizone.storagenode.serving import stream_waits
 
+pytestmark = pytest.mark.extended
+
 
 class Waiter:
     """Waits at the head of the table's first shard."""

@@ -9,6 +9,8 @@ from tests.simulation.mutants.regions import REGION_MUTANTS, REGION_PLANS, findi
 from tests.simulation.scenarios.regions import RegionsPlan, run_regions
 from tests.support.tiers import distinct, tiered
 
+pytestmark = pytest.mark.extended
+
 SHORT = RegionsPlan(seconds=10)
 MANY = range(20, 40)
 

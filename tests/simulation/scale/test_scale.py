@@ -12,6 +12,8 @@ from trizone.autoadmin.catalog.changes import next_change
 from trizone.autoadmin.plans import members
 from trizone.storagenode.replicas.peers import Peers
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, *fresh_seeds(1)])

@@ -9,6 +9,8 @@ from tests.simulation.mutants.splits import ITEMS, MUTANTS, TRANSACTIONS, findin
 from tests.simulation.scenarios.splits import draw_plan, run_splits
 from tests.support.tiers import distinct
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("seed", [*SPLITS_FAILED, *fresh_seeds(1)])
 def test_no_guarantee_is_broken(seed):

@@ -24,6 +24,8 @@ from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.row_sums import row_hash
 from trizone.storagenode.storage.store import StoreBroken, StoreFull, WriteBatch
 
+pytestmark = pytest.mark.extended
+
 INTERVAL = 2.0
 FOUND_SECONDS = 3 * INTERVAL
 KEY = "key-7"
@@ -142,7 +144,6 @@ def test_a_replica_whose_snapshot_is_damaged_too_gets_the_leaders() -> None:
     run(3, story, in_memory=True, scrub_interval=INTERVAL)
 
 
-@pytest.mark.extended
 def test_a_replica_is_mended_by_the_leaders_snapshot_while_clients_write() -> None:
     flushed = Flusher.flushed
 

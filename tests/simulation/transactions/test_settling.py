@@ -12,6 +12,8 @@ from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.router.http.messages import HttpRequest
 from trizone.router.transactions.keep_alive import SECONDS_MAX
 
+pytestmark = pytest.mark.extended
+
 
 def transact(world, token):
     puts = [{"Put": {"TableName": TABLE, "Item": {"id": {"S": str(number)}}}} for number in range(8)]

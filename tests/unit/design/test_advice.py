@@ -17,6 +17,8 @@ from trizone.design.costs import Prices
 from trizone.design.usage import TableUse
 from trizone.dynamo.table import KeySchema, Table
 
+pytestmark = pytest.mark.extended
+
 
 def table(name, key="id"):
     return Table(1, name, 0, {key: "S"}, KeySchema((key,)), 0.0, billing="PAY_PER_REQUEST")

@@ -5,6 +5,8 @@ import pytest
 from tests.support.samples.designs import PLACE, findings, read, report, shop
 from trizone.design.costs import GB, BilledUse, Prices, bill_of, billed_size
 
+pytestmark = pytest.mark.extended
+
 THREE_INDEXES = {f"by_{name}": {"partition_key": name} for name in ("orderId", "amount", "storeId")}
 
 
@@ -67,7 +69,6 @@ def test_prices_are_dated_and_can_be_overridden():
     assert (changed.bill.on_demand, changed.prices.date) == (pytest.approx(4_927.5), "2026-09-11, changed")
 
 
-@pytest.mark.extended
 def test_an_index_that_doubles_the_cost_for_a_twentieth_of_the_queries():
     patterns = {"own": read(given="customerId", per_second=0.95), "by_id": read(given="orderId", per_second=0.05)}
     design = shop(indexes={"by_id": {"partition_key": "orderId"}}, place=PLACE, **patterns)
