@@ -24,6 +24,7 @@ from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
 from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
 from trizone.cluster.security.access import AUTO_ADMIN
 from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.cluster.wire import node_pb2
 
 _log = logging.getLogger("autoadmin")
@@ -32,8 +33,8 @@ _log = logging.getLogger("autoadmin")
 async def serve(settings: AutoAdminSettings, stop: asyncio.Event) -> None:
     """Serve until `stop` is set. Raises StartError, and OSError when a port is taken."""
     require_bundled_lmdb()
-    clock = SystemClock()
-    transport = GrpcTransport(security_of(settings, AUTO_ADMIN, clock.wall))
+    clock = AgreedClock(SystemClock())
+    transport = GrpcTransport(security_of(settings, AUTO_ADMIN, clock.calendar))
     try:
         claim_folder(settings.data, "state", ephemeral=settings.ephemeral)
         with closing(LmdbState(settings.data, syncs=not settings.ephemeral)) as store:
@@ -47,7 +48,7 @@ async def serve(settings: AutoAdminSettings, stop: asyncio.Event) -> None:
 
 
 async def _serve_from(
-    store: LmdbState, settings: AutoAdminSettings, transport: GrpcTransport, clock: SystemClock, stop: asyncio.Event
+    store: LmdbState, settings: AutoAdminSettings, transport: GrpcTransport, clock: AgreedClock, stop: asyncio.Event
 ) -> None:
     executor = InlineExecutor() if settings.ephemeral else ThreadExecutor("state")
     service = AutoAdmin(settings, store, transport, executor, clock)

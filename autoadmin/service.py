@@ -58,6 +58,7 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
 from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.wire import admin_pb2, common_pb2
 
 DECIDE_SECONDS = 1.0
@@ -94,6 +95,7 @@ class AutoAdmin:
         )
         self._control = Control(settings.cluster_id, clock, rules, settings.index_activation_delay)
         self._member = AdminMember(settings, store, transport, executor, clock, self._random, self._control)
+        self.time_keeper = TimeKeeper(clock, transport, lambda: self.topology, f"auto-admin {settings.listen}")
         self._gathering = Gathering(self._member, self._control)
         self._control.replicate_by(self._member)
         self._control.on_role(self._role_changed)
@@ -192,6 +194,7 @@ class AutoAdmin:
         self._member.start()
         self._gathering.start()
         self._member.start_work(self._control.running_time.keep())
+        self._member.start_work(self.time_keeper.run())
         self._member.start_work(self.splits.run())
         self._member.start_work(self._levels.run())
         self._member.start_work(self.keys.run())

@@ -20,6 +20,7 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import ROUTER
 from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
+from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.router.access.credentials_file import read_credentials
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router
@@ -29,8 +30,9 @@ _log = logging.getLogger("router")
 
 async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
     """Serve until `stop` is set. Raises StartError, and OSError when a port is taken."""
-    clock, registry = SystemClock(), process_registry()
-    transport = GrpcTransport(security_of(settings, ROUTER, clock.wall))
+    clock = AgreedClock(SystemClock())
+    registry = process_registry()
+    transport = GrpcTransport(security_of(settings, ROUTER, clock.calendar))
     router: Router | None = None
 
     async def isolation() -> str:

@@ -20,7 +20,7 @@ from trizone.cluster.net.listener import Listener, bind
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
 from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
-from trizone.cluster.runtime.clock import Clock, real_clock
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.image import IMITATES, PLAIN
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.cluster.runtime.random_source import RandomSource
@@ -28,6 +28,7 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.security.https import HttpsContext
 from trizone.cluster.security.secrets import Keyring
 from trizone.cluster.settings import RouterSettings
+from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.wire import common_pb2
 from trizone.dynamo.strict import rules_in_force
 from trizone.router.access.credentials import Credentials, KnownKey
@@ -122,6 +123,7 @@ class Router:
         self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics, pid=os.getpid())
         self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)
         self.catalog.regions = settings.regions
+        self.time_keeper = TimeKeeper(clock, transport, lambda: self.catalog.topology, settings.name)
         self.reachability = Reachability(transport, lambda: self.catalog.topology, clock)
         self.executor = IndexWaitingExecutor(transport, self.catalog, clock, settings)
         known_keys = tuple(known_keys)
@@ -129,7 +131,7 @@ class Router:
         if settings.cache_secret_access_key:
             known_keys += (cache_user(settings.cache_secret_access_key),)
         self._tasks, self._background = Tasks(), Tasks()
-        self.guard = self._make_guard(keyring, known_keys, real_clock(clock))
+        self.guard = self._make_guard(keyring, known_keys, clock)
         before_fault = None if add_followers is None else partial(add_followers, True)
         self.faults = RouterFaults(
             self._fault_agent, self.catalog, self.executor, operations, clock, transport, before_fault
@@ -196,7 +198,7 @@ class Router:
         )
         self._http = HttpServer(
             self.queue.add,
-            real_clock(clock),
+            clock,
             headers_max=settings.max_headers,
             body_max=settings.max_body,
             request_seconds=settings.request_seconds,
@@ -220,9 +222,9 @@ class Router:
         if mode == "off":
             return None
         credentials = Credentials(
-            lambda: self.catalog.topology.users, keyring, known_keys, clock.wall, self._settings.account_id
+            lambda: self.catalog.topology.users, keyring, known_keys, clock.signing_time, self._settings.account_id
         )
-        return Guard(mode, credentials, self._settings.region, clock.wall, lambda: self.catalog.topology)
+        return Guard(mode, credentials, self._settings.region, clock.signing_time, lambda: self.catalog.topology)
 
     @property
     def ready(self) -> bool:
@@ -252,8 +254,7 @@ class Router:
             addresses = [f"{host}:{each.getsockname()[1]}" for host, each in zip(hosts, bound, strict=False)]
             self.address = self._record.address = addresses[0]
             self._record.advertised = next((advertised(at) or at for at in addresses if not _is_loopback(at)), "")
-            self.catalog.start()
-            await self.catalog.ready()
+            await self.join()
             await self._fault_agent.start(self.faults.apply)
             self.jobs.start()
             self.triggers.start()
@@ -264,6 +265,13 @@ class Router:
                 await gate
             self._listeners += [Listener(each, self._http, self._https) for each in bound]
             sockets.pop_all()
+
+    async def join(self) -> None:
+        """Get the cluster's catalog and its time, and follow both."""
+        self.catalog.start()
+        await self.catalog.ready()
+        self._tasks.restarting("time_keeper", self.time_keeper.run)
+        await self.time_keeper.first_comparison()
 
     def _start_watches(self, *, shared: bool) -> None:
         tasks, catalog, settings = self._tasks, self.catalog, self._settings

@@ -32,6 +32,7 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import STORAGE_NODE
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.system.kernel import usable_cores
+from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.cluster.wire import node_pb2
 from trizone.storagenode import identity
 from trizone.storagenode.catch_up import waiting_for
@@ -61,9 +62,10 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     except (FolderError, DurabilityError) as error:
         raise StartError(str(error)) from error
     record_crashes(settings.data)
-    clock, disk = SystemClock(), UnsyncedDisk() if settings.ephemeral else LocalDisk()
+    clock = AgreedClock(SystemClock())
+    disk = UnsyncedDisk() if settings.ephemeral else LocalDisk()
     ring = key_ring_of(settings, clock, SystemRandom())
-    security = security_of(settings, STORAGE_NODE, clock.wall)
+    security = security_of(settings, STORAGE_NODE, clock.calendar)
     transport = GrpcTransport(security)
     settings = msgspec.structs.replace(settings, advertise=advertised(settings.listen, settings.advertise))
     log_executor = InlineExecutor() if settings.ephemeral else ThreadExecutor("log")

@@ -30,6 +30,8 @@ from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.timekeeping.keeper import METHOD as TIME_METHOD
+from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.replication.roll_call import RUN_BITS
 from trizone.replication.timing import Timing
 from trizone.storagenode.admin_session import AdminSession
@@ -160,6 +162,7 @@ class StorageNode:
             unary={
                 "Node/Catalog": self._endpoints.answer_catalog,
                 "Node/Status": self._endpoints.answer_status,
+                TIME_METHOD: self.time_keeper.serve,
                 SNAPSHOT_METHOD: self.snapshots.source.serve,
                 SPLIT_METHOD: self.splits.participants.serve,
                 SUMS_METHOD: self.upkeep.scrub.serve,
@@ -347,6 +350,7 @@ class StorageNode:
 
     def _build_reporting(self, parts: NodeParts) -> None:
         settings, clock, transport = self.settings, self.clock, self.transport
+        self.time_keeper = TimeKeeper(clock, transport, parts.topology, settings.name, self.identity.node)
         self.reports = Reports(
             parts,
             self.place,
@@ -362,7 +366,7 @@ class StorageNode:
         usage = UsageReporter(self.identity.node, admin, clock, self._catalog.current)
         self.meters = usage.meters
         self.meters.follow(self.topology)
-        self._loops += [usage.renew_budgets, usage.report_load]
+        self._loops += [usage.renew_budgets, usage.report_load, self.time_keeper.run]
 
     def _build_registry(self, parts: NodeParts) -> None:
         settings, seams, clock, peers, readers = self.settings, self._seams, self.clock, self.peers, self.feeds.loop

@@ -98,7 +98,7 @@ class HttpServer:
         self.now = int(now - self._stalled_s)
         self.intake.tick(now, has_stalled=stalled_s > 0)
         self.replies.tick(now)
-        date = formatdate(self.clock.wall(), usegmt=True).encode()
+        date = formatdate(self.clock.signing_time(), usegmt=True).encode()
         self.preamble = b"server: Trizone\r\ndate: " + date + b"\r\n"
         for connection in list(self._connections):
             connection.look(self.now, self._request_seconds, self._idle_seconds)

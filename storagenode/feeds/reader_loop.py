@@ -23,7 +23,7 @@ from math import inf
 from typing import Final
 
 from trizone.cluster.requests.executor import Executor
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.storagenode.feeds.backfill import Backfill
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.parent_wait import ParentWait
@@ -224,6 +224,8 @@ class ReaderLoop:
 
     def expire(self, hosted: HostedReplica) -> None:
         """Propose to drop the changes that are older than their reader's retention."""
+        if not may_delete_by_age(self._clock):
+            return
         led = self._open(hosted)
         for each in led.readers.values() if led is not None else ():
             before_ms = int(max(-1, (self._clock.wall() - each.consumer.retention) * 1000))  # the retention may be inf

@@ -8,7 +8,7 @@ from itertools import pairwise
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.dynamo.table import TableStream
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.stream_ranges import StreamRange
@@ -57,7 +57,7 @@ class ShardRollover:
         if not self._topology().enabled(Feature.CLOSING_SHARDS):
             return
         for hosted in list(self._replicas()):
-            if hosted.serving and hosted.partition.readers.streams:
+            if hosted.serving and hosted.partition.readers.streams and may_delete_by_age(self._clock):
                 try:
                     self._check(hosted)
                 except DAMAGE as error:

@@ -74,7 +74,7 @@ class WriteHandler:
         Returns True if it added an entry, which the caller must propose. Raises CorruptItem and StoreBroken.
         """
         request = responder.request
-        if not hosted.replica.may_write():
+        if not (hosted.replica.may_write() and self._clock.may_stamp()):
             responder.refuse(hosted.not_serving())
             return False
         if self._pressure.limits_writes and (

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.runtime.ballast import NODE_BALLAST_BYTES_MAX, PIECES, Ballast, node_ballast_bytes
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.runtime.disk import Disk, Volume
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
@@ -122,4 +122,4 @@ class DiskSpace:
         missing = wanted - self._disk.free(settings.data)
         if short and missing <= 0 and self.free >= wanted:  # writes fail although the disk seems to have space
             missing = settings.log_segment_bytes
-        self._stores.empty_trash(missing)
+        self._stores.empty_trash(missing, by_age=may_delete_by_age(self._clock))

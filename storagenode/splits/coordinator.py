@@ -122,7 +122,8 @@ class SplitCoordinator:
                 continue
             present = {voter: reply for voter, reply in replies.items() if reply.state != SplitReply.ABSENT}
             blocking_reason = self._blocking_reason(hosted, present)
-            if not blocking_reason and all(reply.state == SplitReply.READY for reply in present.values()):
+            are_ready = all(reply.state == SplitReply.READY for reply in present.values())
+            if are_ready and not blocking_reason and self._clock.may_stamp():
                 replica, wall_ms = hosted.replica, int(self._clock.wall() * 1000)
                 seal = SealCommand(
                     split, hosted.keys, founders, replica.replica, hosted.next_position, replica.epoch, wall_ms

@@ -132,9 +132,9 @@ class LmdbStores:
         """The size of the trash."""
         return self._trash.size
 
-    def empty_trash(self, needed: int = 0) -> None:
-        """Delete expired stores from the trash, and then the oldest ones until `needed` bytes are freed."""
-        self._trash.empty(needed)
+    def empty_trash(self, needed: int = 0, *, by_age: bool = True) -> None:
+        """Delete the trash's expired stores if `by_age`, and then the oldest ones until `needed` bytes are freed."""
+        self._trash.empty(needed, by_age=by_age)
 
     def discard(self, partition: int, replica: int) -> None:
         """Throw a closed store away. It stays listed as begun, since the log must still hold its replica."""

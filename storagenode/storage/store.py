@@ -273,6 +273,6 @@ class Stores(Protocol):
         """The size of the trash; from memory."""
         ...
 
-    def empty_trash(self, needed: int = 0) -> None:
+    def empty_trash(self, needed: int = 0, *, by_age: bool = True) -> None:
         """Delete expired stores from the trash, and then the oldest ones until `needed` bytes are freed."""
         ...

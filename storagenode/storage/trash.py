@@ -43,13 +43,14 @@ class Trash:
             self.size += self._measure(name)
         self._disk.sync_directory(self._folder)
 
-    def empty(self, needed: int = 0) -> None:
-        """Delete what has expired, and then the oldest entries until `needed` bytes are freed."""
+    def empty(self, needed: int = 0, *, by_age: bool = True) -> None:
+        """Delete what has expired if `by_age`, and then the oldest entries until `needed` bytes are freed."""
         with self._lock:
             if needed <= 0 and 0 <= self._wall() - self._scanned_at < self._count // SCANNED_PER_SECOND:
                 return
             for name in sorted(self._scan(), key=_arrival):
-                if needed <= 0 and self._wall() - _arrival(name) <= TRASH_SECONDS:
+                has_expired = by_age and self._wall() - _arrival(name) > TRASH_SECONDS
+                if needed <= 0 and not has_expired:
                     break
                 needed -= self._delete(name)
 

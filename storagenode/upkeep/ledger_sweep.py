@@ -16,7 +16,7 @@ from itertools import compress, islice
 
 from trizone.cluster import ledger
 from trizone.cluster.ledger import Row, ledger_call, row_of
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.settlement import SettlementCaller, finish
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
@@ -56,7 +56,7 @@ class LedgerSweep:
         """The expired rows in the walk's next slice."""
         walk = self.walks.setdefault(hosted.partition_id, _Walk())
         now = self._clock.boottime()
-        if now < walk.not_before:
+        if now < walk.not_before or not may_delete_by_age(self._clock):
             return []
         try:
             with closing(hosted.store.scan(walk.start, b"")) as found:

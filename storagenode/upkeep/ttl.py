@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.dynamo.codec import header_of, stamp_milliseconds
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -95,13 +95,15 @@ class TimeToLive:
         return has_passed
 
     async def _delete_expired(self, hosted: HostedReplica, spares: bool) -> bool:
-        """Propose the deletes of expired items, in batches. Return whether the sweep reached the last of them."""
+        """Propose the deletes of expired items, in batches. Return whether nothing more can be deleted now."""
         now, after = int(self._clock.wall()), b""
         spared_before = self._spared.pop(hosted.partition_id, set())
         for _ in range(0, SWEEP_ROWS_MAX, BATCH_ROWS):
             expiry = hosted.partition.expiry
             if expiry is None or not hosted.owns_keys:
                 return expiry is None
+            if not may_delete_by_age(self._clock):
+                return True
             rows = expiry.due(hosted.store, now, after, BATCH_ROWS)
             if not rows:
                 return True

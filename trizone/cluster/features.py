@@ -126,6 +126,9 @@ class Feature(IntEnum):
     EXACT_SHARD_ENDS = 33
     """`exact_ends` in new streams. An older process would give their closed shards other ending numbers."""
 
+    AGREED_TIME = 34
+    """Storage nodes answer `Node/Time`, and every process uses its region's agreed time instead of its own calendar."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

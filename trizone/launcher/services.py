@@ -29,6 +29,7 @@ from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.runtime.tasks import Tasks, start
 from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, StorageNodeSettings
+from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
@@ -266,7 +267,7 @@ class Services:
             **self._admin_settings,
         )
         transport, executor = self._transport(stack), InlineExecutor()
-        make = partial(AutoAdmin, settings, MemoryState(), transport, executor, self._clock, self._random)
+        make = partial(AutoAdmin, settings, MemoryState(), transport, executor, AgreedClock(self._clock), self._random)
         members, index = self.auto_admins, len(self.auto_admins)
         members.append(make(lazy_partitions=self._is_lazy))
         stack.push_async_callback(lambda: members[index].stop())
@@ -306,12 +307,13 @@ class Services:
             **self.node_settings,
         )
         disk, faults = UnsyncedDisk(), FaultAgent(settings, self._transport(stack))
-        if (ring := key_ring_of(settings, self._clock, self._random)) is not None:
+        clock = AgreedClock(self._clock)
+        if (ring := key_ring_of(settings, clock, self._random)) is not None:
             stack.push_async_callback(ring.close)
         seams = Seams(
-            clock=self._clock,
+            clock=clock,
             disk=disk,
-            stores=LmdbStores(disk, f"{data}-partitions", f"{data}-trash", self._clock.wall, syncs=False),
+            stores=LmdbStores(disk, f"{data}-partitions", f"{data}-trash", clock.wall, syncs=False),
             transport=faults.transport,
             random=self._random,
             log_executor=InlineExecutor(),
@@ -343,7 +345,7 @@ class Services:
         router = Router(
             settings,
             transport,
-            self._clock,
+            AgreedClock(self._clock),
             self._random,
             known_keys=self._known_keys,
             lazy=True,
@@ -375,7 +377,7 @@ class Services:
         faults = FaultAgent(settings, self._transport(stack))
         stack.push_async_callback(faults.stop)
         await faults.start()
-        replicator = Replicator(settings, faults.transport, self._clock, self._random)
+        replicator = Replicator(settings, faults.transport, AgreedClock(self._clock), self._random)
         stack.push_async_callback(replicator.stop)
         await replicator.start()
         return replicator

@@ -16,6 +16,7 @@ from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import REPLICATOR
 from trizone.cluster.settings import ReplicatorSettings
+from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.replicator.service import Replicator
 from trizone.replicator.status import JournalMetrics, ReplicatorMetrics
 
@@ -24,8 +25,8 @@ _log = logging.getLogger("replicator")
 
 async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
     """Serve until `stop` is set. Raises OSError when a port is taken."""
-    clock = SystemClock()
-    transport = GrpcTransport(security_of(settings, REPLICATOR, clock.wall))
+    clock = AgreedClock(SystemClock())
+    transport = GrpcTransport(security_of(settings, REPLICATOR, clock.calendar))
     faults = FaultAgent(settings, transport)
     replicator = Replicator(settings, faults.transport, clock, SystemRandom())
     registry = process_registry()

@@ -25,6 +25,7 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import ReplicatorSettings
+from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.regions import PRESENT, receiving_regions
 from trizone.dynamo.table import RegionReplica, Table
@@ -68,6 +69,7 @@ class Replicator:
         self.catalog = RegionCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds)
         self.catalog.region_levels = dict.fromkeys(self.peers.regions, 0)
         self.requests = Executor(transport, self.catalog, clock, settings.cluster_id, silence=SILENCE_TIMEOUT_S)
+        self.time_keeper = TimeKeeper(clock, transport, lambda: self.catalog.topology, settings.name)
         self._transport = transport
         self._links: dict[LinkKey, tuple[Link, asyncio.Task[None]]] = {}
         self._tasks = Tasks()
@@ -119,6 +121,7 @@ class Replicator:
     async def start(self) -> None:
         """Start listening and start the periodic tasks. Raises OSError if the port is taken."""
         self._server = await self._transport.serve(self.settings.listen, self._handlers())
+        self._tasks.restarting("time_keeper", self.time_keeper.run)
         self._tasks.repeating("region_membership", self._membership_round, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_journals", self.journals.wake, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_horizon", self.horizon.round, lambda: self.horizon.interval_s)

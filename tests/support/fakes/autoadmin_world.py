@@ -15,6 +15,7 @@ from trizone.cluster.catalog.topology import NodePlace, PartitionState, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
 from trizone.cluster.net.transport import Handlers, Stream, TransportError
+from trizone.cluster.runtime.clock import SoleClock
 from trizone.cluster.runtime.executor import ThreadExecutor
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
@@ -29,7 +30,7 @@ async def until(condition: Callable[[], bool]) -> None:
         await asyncio.sleep(0)
 
 
-class ManualClock:
+class ManualClock(SoleClock):
     """Moves when the test says so."""
 
     def __init__(self) -> None:

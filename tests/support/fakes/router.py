@@ -10,6 +10,7 @@ from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, NodePl
 from trizone.cluster.key_range import KeyRange
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
 from trizone.cluster.net.transport import Handlers, Stream
+from trizone.cluster.runtime.clock import SoleClock
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.table import KeySchema, Table
 
@@ -18,7 +19,7 @@ ZERO, MIDDLE, ONES = bytes(16), b"\x80" + bytes(15), b"\xff" * 16
 Refusal = common_pb2.Refusal
 
 
-class ManualClock:
+class ManualClock(SoleClock):
     """Moves only when told."""
 
     def __init__(self) -> None:

@@ -7,6 +7,8 @@ from collections.abc import Callable
 from random import Random
 from typing import TypeVar
 
+from trizone.cluster.runtime.clock import SoleClock
+
 T = TypeVar("T")
 
 START_OF_TIME = 1_800_000_000.0
@@ -17,7 +19,7 @@ class CutShort(BaseException):
     """The process ends in the middle of an operation on its disk. No error: nobody may handle it."""
 
 
-class SimulatedClock:
+class SimulatedClock(SoleClock):
     """Clocks of one machine: the calendar is off by `skew` seconds, the oscillator runs at `1 + drift`."""
 
     def __init__(self, *, skew: float = 0.0, drift: float = 0.0, boot_offset: float = 0.0) -> None:

@@ -93,5 +93,5 @@ class MemoryStores:
         """Throw a store away."""
         self._stores.pop((partition, replica), None)
 
-    def empty_trash(self, needed: int = 0) -> None:
+    def empty_trash(self, needed: int = 0, *, by_age: bool = True) -> None:
         """There is no trash."""

@@ -10,7 +10,7 @@ import msgspec
 import orjson
 
 from trizone.cluster.net.http_client import HttpAnswer, HttpClient
-from trizone.cluster.runtime.clock import Clock, real_clock
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.security.signing import SigningKey, signed_headers
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError, decode_error
 from trizone.dynamo.reasons import REASON_HEADER
@@ -37,7 +37,7 @@ class AwsClient:
         trusted: ssl.SSLContext | None = None,
         answer_bytes_max: int | None = None,
     ) -> None:
-        self._http, self._clock = HttpClient(url, trusted, answer_bytes_max), real_clock(clock)
+        self._http, self._clock = HttpClient(url, trusted, answer_bytes_max), clock
         self.url, self.key = self._http.url, key
 
     async def send(
@@ -46,7 +46,7 @@ class AwsClient:
         """Return the server's response, whatever its status. `path` is percent-encoded."""
         path, headers = self._http.prefix + path, {"host": self._http.authority, **headers}
         if self.key is not None:
-            headers = signed_headers(self.key, self._clock.wall(), method, path, headers, body)
+            headers = signed_headers(self.key, self._clock.signing_time(), method, path, headers, body)
         return await self._http.request(method, path, headers, body, timeout_s)
 
     async def call(self, target: str, request: Mapping[str, Any], shape: type[_Result], timeout_s: float) -> _Result:

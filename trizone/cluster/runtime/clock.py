@@ -3,11 +3,26 @@
 from __future__ import annotations
 
 import time
+from abc import ABC, abstractmethod
 from dataclasses import dataclass
+from enum import IntEnum
 from functools import partial
 from typing import Protocol
 
 from trizone.cluster.system.kernel import BOOT_CLOCK
+
+
+class Trust(IntEnum):
+    """How far a clock's wall time can be relied on. See docs/developing/time.md."""
+
+    UNCHECKED = 0
+    """It has not been compared with another zone since the process started or woke up."""
+    GUESSED = 1
+    """The zones differ, and no process remembers an agreement. It may be far behind."""
+    HELD = 2
+    """The zones differ or are silent, and the boot clock carries their last agreement on."""
+    AGREED = 3
+    """Two zones confirm it, or there is no other clock."""
 
 
 class Clock(Protocol):
@@ -21,11 +36,48 @@ class Clock(Protocol):
         ...
 
     def wall(self) -> float:
-        """Seconds since the Unix epoch; may jump."""
+        """Seconds since the Unix epoch: in a service, the region's agreed time. It jumps if most zones' clocks do."""
+        ...
+
+    def signing_time(self) -> float:
+        """The time for signatures and HTTP dates. Other programs check those, so it lacks a test's offset."""
+        ...
+
+    def trust(self) -> Trust:
+        """How far `wall` can be relied on."""
+        ...
+
+    def may_stamp(self) -> bool:
+        """Whether a write may store `wall` now. If not, it may within a few seconds."""
         ...
 
 
-class SystemClock:
+def may_delete_by_age(clock: Clock) -> bool:
+    """Return whether the time is certain enough to delete what it shows as expired."""
+    return clock.trust() is Trust.AGREED
+
+
+class SoleClock(ABC):
+    """The base of a clock that is compared with no other, and so is always trusted."""
+
+    @abstractmethod
+    def wall(self) -> float:
+        """Wall-clock seconds since the Unix epoch."""
+
+    def signing_time(self) -> float:
+        """The same as `wall`."""
+        return self.wall()
+
+    def trust(self) -> Trust:
+        """Always `Trust.AGREED`."""
+        return Trust.AGREED
+
+    def may_stamp(self) -> bool:
+        """Always True."""
+        return True
+
+
+class SystemClock(SoleClock):
     """The machine's clocks."""
 
     boottime = staticmethod(partial(time.clock_gettime, BOOT_CLOCK))  # a request reads it several times
@@ -45,7 +97,6 @@ class AdvancingClock(SystemClock):
         """Wall-clock seconds since the Unix epoch."""
         return time.time() + self.offset
 
-
-def real_clock(clock: Clock) -> Clock:
-    """The clock without a test's offset. Signatures and HTTP dates need it, because other programs check them."""
-    return SystemClock() if isinstance(clock, AdvancingClock) else clock
+    def signing_time(self) -> float:
+        """The machine's time."""
+        return time.time()

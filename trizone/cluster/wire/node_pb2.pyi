@@ -61,6 +61,24 @@ class Report(_message.Message):
     stamp: bytes
     def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: bool = ..., encrypted: bool = ..., has_key_service: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: bool = ..., stamp: _Optional[bytes] = ...) -> None: ...
 
+class ClockState(_message.Message):
+    __slots__ = ("cluster_id", "process", "node", "calendar", "held_time", "offset_s", "is_agreed")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    PROCESS_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    CALENDAR_FIELD_NUMBER: _ClassVar[int]
+    HELD_TIME_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_S_FIELD_NUMBER: _ClassVar[int]
+    IS_AGREED_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    process: str
+    node: int
+    calendar: float
+    held_time: float
+    offset_s: float
+    is_agreed: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., process: _Optional[str] = ..., node: _Optional[int] = ..., calendar: _Optional[float] = ..., held_time: _Optional[float] = ..., offset_s: _Optional[float] = ..., is_agreed: bool = ...) -> None: ...
+
 class RollCall(_message.Message):
     __slots__ = ("cluster_id", "node", "stamp", "name", "failure", "others", "is_waiting", "replaced")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
