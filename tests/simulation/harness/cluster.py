@@ -31,6 +31,7 @@ from tests.support.simulated.stores import MemoryStores
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
+from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.dynamo.errors import ApiError
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.router.service import Router
@@ -74,6 +75,8 @@ class Member(ABC):
             drift=self._random.uniform(-DRIFT_MAX, DRIFT_MAX),
             boot_offset=self._random.uniform(0, 1e6),
         )
+        self.agreed_clock = AgreedClock(self.clock)
+        """The process's clock, which each life begins anew. `clock` is the machine's."""
 
     @property
     def up(self) -> bool:
@@ -94,6 +97,7 @@ class Member(ABC):
             self._transport.restored()
         self._transport = self._cluster.network.transport(self.name)
         self.process = Process(self.name, self._cluster.failed)
+        self.agreed_clock = AgreedClock(self.clock)
         self._begin(self.process, self._transport)
 
     @abstractmethod
@@ -160,7 +164,7 @@ class NodeMember(Member):
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
         self.executors = [SimulatedExecutor(Random(self._random.getrandbits(62))) for _ in "lw"]
         seams = Seams(
-            clock=self.clock,
+            clock=self.agreed_clock,
             disk=self.disk,
             stores=self._stores(),
             transport=transport,
@@ -203,7 +207,9 @@ class NodeMember(Member):
         return self._watched_stores()
 
     def _watched_stores(self) -> WatchedStores:
-        return WatchedStores(self.store_disk, f"{self.folder}/partitions", f"{self.folder}/trash", self.clock.wall)
+        return WatchedStores(
+            self.store_disk, f"{self.folder}/partitions", f"{self.folder}/trash", self.agreed_clock.wall
+        )
 
     def crash_at(self, operation: str, skipped: int, *, power_lost: bool) -> None:
         """Crash before the disk's operation of this kind that follows `skipped` others."""
@@ -334,7 +340,7 @@ class AutoAdminMember(Member):
             self._state,
             transport,
             executor,
-            self.clock,
+            self.agreed_clock,
             self.seeded(),
             self._cluster.storage,
             ring,
@@ -371,12 +377,13 @@ class RouterMember(Member):
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
         storage, unlock = self._cluster.storage, self._cluster.keys.unlock(self.name)
-        self.router = Router(self._settings, transport, self.clock, self.seeded(), storage=storage, unlock=unlock)
+        self.router = Router(
+            self._settings, transport, self.agreed_clock, self.seeded(), storage=storage, unlock=unlock
+        )
         process.start(self._live(self.router))
 
     async def _live(self, router: Router) -> None:
-        router.catalog.start()
-        await router.catalog.ready()
+        await router.join()
         router.jobs.start()
         self.on_start(router)
         self.ready = True

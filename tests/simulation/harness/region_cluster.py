@@ -126,7 +126,7 @@ class ReplicatorMember(Member):
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
-        self.replicator = Replicator(self._settings, transport, self.clock, self.seeded())
+        self.replicator = Replicator(self._settings, transport, self.agreed_clock, self.seeded())
         process.start(self.replicator.start())
 
     @property
