@@ -13,6 +13,7 @@ from trizone.autoadmin.launcher_client import LauncherClient
 from trizone.autoadmin.metrics import AutoAdminMetrics
 from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.clients.roll_call import report_failure
+from trizone.cluster.monitoring.clock_metrics import ClockMetrics
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
 from trizone.cluster.net.grpc_security import security_of
@@ -59,6 +60,7 @@ async def _serve_from(
     try:
         await service.start(faults.handlers if settings.faults == "on" else None)
         registry.register(AutoAdminMetrics(service))
+        registry.register(ClockMetrics(settings.region, service.time_keeper.state))
         await status.start(settings.metrics_listen)
         _log.info("auto-admin serves at %s", service.address, extra={"metrics": status.address})
         await until_stopped(stop, service.run())

@@ -59,6 +59,7 @@ from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.timekeeping.keeper import TimeKeeper
+from trizone.cluster.timekeeping.reporting import process_name
 from trizone.cluster.wire import admin_pb2, common_pb2
 
 DECIDE_SECONDS = 1.0
@@ -95,7 +96,9 @@ class AutoAdmin:
         )
         self._control = Control(settings.cluster_id, clock, rules, settings.index_activation_delay)
         self._member = AdminMember(settings, store, transport, executor, clock, self._random, self._control)
-        self.time_keeper = TimeKeeper(clock, transport, lambda: self.topology, f"auto-admin {settings.listen}")
+        self.time_keeper = TimeKeeper(
+            clock, transport, lambda: self.topology, process_name("auto-admin", settings.listen)
+        )
         self._gathering = Gathering(self._member, self._control)
         self._control.replicate_by(self._member)
         self._control.on_role(self._role_changed)

@@ -9,6 +9,7 @@ import os
 import sys
 
 from trizone.cluster.configuration import GATE_VARIABLE
+from trizone.cluster.monitoring.clock_metrics import ClockMetrics
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
 from trizone.cluster.net.grpc_security import security_of
@@ -48,6 +49,7 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
             settings, transport, clock, SystemRandom(), status.address, keyring, known_keys, image_start=start
         )
         registry.register(RouterMetrics(router))
+        registry.register(ClockMetrics(settings.region, router.time_keeper.state))
         if await _unless(stop, router):
             _log.info("router serves at %s", router.address, extra={"shared": settings.listen})
             settle_garbage()

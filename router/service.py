@@ -29,6 +29,7 @@ from trizone.cluster.security.https import HttpsContext
 from trizone.cluster.security.secrets import Keyring
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.timekeeping.keeper import TimeKeeper
+from trizone.cluster.timekeeping.reporting import process_name
 from trizone.cluster.wire import common_pb2
 from trizone.dynamo.strict import rules_in_force
 from trizone.router.access.credentials import Credentials, KnownKey
@@ -254,6 +255,7 @@ class Router:
             addresses = [f"{host}:{each.getsockname()[1]}" for host, each in zip(hosts, bound, strict=False)]
             self.address = self._record.address = addresses[0]
             self._record.advertised = next((advertised(at) or at for at in addresses if not _is_loopback(at)), "")
+            self.time_keeper.rename(process_name(self._settings.name, self._record.advertised or self.address))
             await self.join()
             await self._fault_agent.start(self.faults.apply)
             self.jobs.start()

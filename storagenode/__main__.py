@@ -16,6 +16,7 @@ import msgspec
 from trizone.cluster.clients.roll_call import CALL_TIMEOUT_S, report_failure
 from trizone.cluster.encryption.key_ring import key_ring_of
 from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.monitoring.clock_metrics import ClockMetrics
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
 from trizone.cluster.net.advertise import advertised, beside
@@ -100,6 +101,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         if not await _started(node.start(beside(settings.advertise, status.address)), stop):
             return
         registry.register(StorageNodeMetrics(node))
+        registry.register(ClockMetrics(settings.region, node.time_keeper.state))
         _log.info("storage node %s serves at %s", settings.name, node.address, extra={"metrics": status.address})
         settle_garbage()
         if not settings.ephemeral:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from trizone.cluster.catalog.encoder import CatalogEncoder
 from trizone.cluster.net.transport import Stream
+from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.wire import common_pb2, node_pb2, storage_pb2
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.reports import Reports
@@ -24,6 +25,7 @@ class Endpoints:
         dispatcher: Dispatcher,
         load: ServingLoad,
         is_stuck: Callable[[], bool],
+        time_keeper: TimeKeeper,
     ) -> None:
         self._settings = parts.settings
         self._clock = parts.clock
@@ -33,6 +35,7 @@ class Endpoints:
         self._tasks = parts.tasks
         self._load = load
         self._is_stuck = is_stuck
+        self._time_keeper = time_keeper
         self._encoder = CatalogEncoder()
 
     async def answer_catalog(self, message: bytes) -> bytes:
@@ -45,9 +48,13 @@ class Endpoints:
         return self._encoder.encode(self._topology())
 
     async def answer_status(self, message: bytes) -> bytes:
-        """Node/Status: a full report."""
+        """Node/Status: a full report, with the clocks that this node knows."""
         request = node_pb2.CatalogRequest.FromString(message)
-        return self._reports.report().SerializeToString() if request.cluster_id == self._settings.cluster_id else b""
+        if request.cluster_id != self._settings.cluster_id:
+            return b""
+        report = self._reports.report()
+        report.clocks.extend(self._time_keeper.known_states())
+        return report.SerializeToString()
 
     async def serve_requests(self, stream: Stream) -> None:
         """Storage/Requests: one stream of requests."""

@@ -428,7 +428,9 @@ class StorageNode:
         writes = WriteHandler(clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes)
         lazy, expects = self.registry if self._seams.lazy_partitions else None, self.splits.participants.expects
         dispatcher = Dispatcher(replicas.get, expects, reads, writes, space, clock, self.load, lazy)
-        self._endpoints: Endpoints = Endpoints(parts, self.reports, dispatcher, self.load, self.elections.disk_hangs)
+        self._endpoints: Endpoints = Endpoints(
+            parts, self.reports, dispatcher, self.load, self.elections.disk_hangs, self.time_keeper
+        )
         self._loops.append(pressure.run)
 
     # --- state ---

@@ -273,6 +273,20 @@ groups:
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} was started {{ $value }} times in 15 minutes"
           runbook_url: docs/using/troubleshooting.md#trizoneprocessrestarts
+      - alert: TrizoneClockWrong
+        expr: trizone_clock_offset_seconds > 2 or trizone_clock_offset_seconds < -2
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The clock of {{ $labels.process }} is {{ $value | humanizeDuration }} off the time of {{ $labels.region }}"
+          runbook_url: docs/using/troubleshooting.md#trizoneclockwrong
+      - alert: TrizoneNoAgreedTime
+        expr: sum by (region) (trizone_clock_deletions_waiting) > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $value }} processes of {{ $labels.region }} find no two zones that agree on the time, so deletions wait"
+          runbook_url: docs/using/troubleshooting.md#trizonenoagreedtime
 
   - name: trizone-control
     rules:

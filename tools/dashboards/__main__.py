@@ -64,8 +64,9 @@ def _picture(panel: Panel) -> stat.Panel | timeseries.Panel:
         .unit(panel.unit)
         .span(panel.width)
         .height(HEIGHT)
-        .min(0)
     )
+    if not panel.may_be_negative:
+        picture = picture.min(0)
     if (thresholds := _thresholds(panel)) is not None:
         picture = picture.thresholds(thresholds)
     for number, query in enumerate(panel.queries):

@@ -185,5 +185,24 @@ CONTROL = Board(
                 ),
             ),
         ),
+        (
+            "Clocks",
+            (
+                Panel(
+                    "Clock offset",
+                    "How far each process's clock is ahead of its region's time. Over 2 s either way is wrong.",
+                    (Query("trizone_clock_offset_seconds", "{{process}}"),),
+                    unit="s",
+                    width=12,
+                    may_be_negative=True,
+                ),
+                Panel(
+                    "Deletions wait",
+                    "1 while a process finds no two zones that agree on the time.",
+                    (Query("trizone_clock_deletions_waiting", "{{process}}"),),
+                    width=12,
+                ),
+            ),
+        ),
     ),
 )

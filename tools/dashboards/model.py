@@ -32,6 +32,7 @@ class Panel:
     good_below: float | None = None
     good_above: float | None = None
     width: int = 8
+    may_be_negative: bool = False
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from trizone.client.clock_status import describe_clocks
 from trizone.client.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus, health_of
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.clients.commands import NodeStatus
@@ -26,6 +27,7 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     if as_json:
         content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
         content |= {"problems": status.problems} if status.problems else {}
+        content |= {"clocks": status.clocks} if status.clocks else {}
         content |= {"unevaluable_denies": status.unevaluable_denies} if status.unevaluable_denies else {}
         content |= {"unmatched_denies": status.unmatched_denies} if status.unmatched_denies else {}
         content |= {"archive": status.archive} if status.archive else {}
@@ -53,6 +55,8 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         print("\n--details shows every partition and replica, --table NAME those of one table.")
     _show_problems(status)
+    for line in describe_clocks(status.clocks):
+        print(f"\n{printable(line)}")
     _show_hot(status)
     _show_archive(status)
     _show_encryption(status)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from trizone.client.clock_status import ClockProblem, clock_problems
 from trizone.cluster.catalog.convert import partition_from_wire, record_from_wire
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import merge_records
@@ -163,6 +164,7 @@ class Status:
     """A sentence for each stored policy with a Deny whose action, resource or principal never matches."""
     events: tuple[tuple[float, str], ...] = ()
     """The Unix time and the text of the latest failures and elections."""
+    clocks: tuple[ClockProblem, ...] = ()
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -198,6 +200,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         unevaluable_denies=(*survey.unevaluable_denies, *denies),
         unmatched_denies=tuple(sorted(set(survey.unmatched_denies))),
         events=tuple((each.time, each.text) for member in members.values() for each in member.events),
+        clocks=clock_problems(reports.values()),
     )
 
 

@@ -7,6 +7,7 @@ import logging
 import sys
 
 from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.monitoring.clock_metrics import ClockMetrics
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
 from trizone.cluster.net.grpc_security import security_of
@@ -35,6 +36,7 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
         await faults.start()
         await replicator.start()
         registry.register(ReplicatorMetrics(replicator))
+        registry.register(ClockMetrics(settings.region, replicator.time_keeper.state))
         registry.register(JournalMetrics(settings.region, replicator.journals.status))
         await status.start(settings.metrics_listen)
         _log.info("replicator of %s serves at %s", settings.region, replicator.address)

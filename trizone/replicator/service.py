@@ -26,6 +26,7 @@ from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import ReplicatorSettings
 from trizone.cluster.timekeeping.keeper import TimeKeeper
+from trizone.cluster.timekeeping.reporting import process_name
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.regions import PRESENT, receiving_regions
 from trizone.dynamo.table import RegionReplica, Table
@@ -69,7 +70,9 @@ class Replicator:
         self.catalog = RegionCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds)
         self.catalog.region_levels = dict.fromkeys(self.peers.regions, 0)
         self.requests = Executor(transport, self.catalog, clock, settings.cluster_id, silence=SILENCE_TIMEOUT_S)
-        self.time_keeper = TimeKeeper(clock, transport, lambda: self.catalog.topology, settings.name)
+        self.time_keeper = TimeKeeper(
+            clock, transport, lambda: self.catalog.topology, process_name(settings.name, settings.listen)
+        )
         self._transport = transport
         self._links: dict[LinkKey, tuple[Link, asyncio.Task[None]]] = {}
         self._tasks = Tasks()

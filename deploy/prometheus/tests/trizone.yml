@@ -613,6 +613,56 @@ tests:
       - eval_time: 15m
         alertname: TrizoneProcessRestarts
         exp_alerts: []
+  - name: TrizoneClockWrong fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_clock_offset_seconds{process="a-1",region="us-east-1"}', values: "7200x5" }
+      - { series: 'trizone_clock_offset_seconds{process="router at r1:8000",region="us-east-1"}', values: "-90x5" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: TrizoneClockWrong
+        exp_alerts:
+          - exp_labels: { severity: ticket, process: a-1, region: us-east-1 }
+            exp_annotations:
+              summary: "The clock of a-1 is 2h 0m 0s off the time of us-east-1"
+              runbook_url: docs/using/troubleshooting.md#trizoneclockwrong
+          - exp_labels: { severity: ticket, process: "router at r1:8000", region: us-east-1 }
+            exp_annotations:
+              summary: "The clock of router at r1:8000 is -1m 30s off the time of us-east-1"
+              runbook_url: docs/using/troubleshooting.md#trizoneclockwrong
+  - name: TrizoneClockWrong stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_clock_offset_seconds{process="a-1",region="us-east-1"}', values: "1.5x5" }
+      - { series: 'trizone_clock_offset_seconds{process="b-1",region="us-east-1"}', values: "-1.5x5" }
+      - { series: 'trizone_clock_offset_seconds{process="c-1",region="us-east-1"}', values: "0 0 0 7200 0" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: TrizoneClockWrong
+        exp_alerts: []
+  - name: TrizoneNoAgreedTime fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_clock_deletions_waiting{process="a-1",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_clock_deletions_waiting{process="b-1",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_clock_deletions_waiting{process="c-1",region="us-east-1"}', values: "0x10" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: TrizoneNoAgreedTime
+        exp_alerts:
+          - exp_labels: { severity: page, region: us-east-1 }
+            exp_annotations:
+              summary: "2 processes of us-east-1 find no two zones that agree on the time, so deletions wait"
+              runbook_url: docs/using/troubleshooting.md#trizonenoagreedtime
+  - name: TrizoneNoAgreedTime stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_clock_deletions_waiting{process="a-1",region="us-east-1"}', values: "0x3 1x3" }
+      - { series: 'trizone_clock_deletions_waiting{process="b-1",region="us-east-1"}', values: "0x10" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: TrizoneNoAgreedTime
+        exp_alerts: []
   - name: TrizoneAutoAdminWithoutLeader fires
     interval: 1m
     input_series:

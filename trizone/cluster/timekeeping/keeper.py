@@ -15,6 +15,7 @@ from trizone.cluster.runtime.clock import Clock, Trust
 from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.cluster.timekeeping.agreement import TOLERANCE_S, Estimate, Reading, decide, zone_times
+from trizone.cluster.timekeeping.reporting import CallerClocks
 from trizone.cluster.timekeeping.sources import TimeSources
 from trizone.cluster.wire import node_pb2
 
@@ -54,6 +55,26 @@ class TimeKeeper:
         self._compared_origin = 0.0  # of the own calendar, in the last round
         self._compared = asyncio.Event()
         self._logged = (False, True)  # whether the calendar was wrong, and whether the zones agreed
+        self._callers = CallerClocks()
+        self._waiting_since: float | None = None
+
+    @property
+    def process(self) -> str:
+        """The name of this process for operators."""
+        return self._process
+
+    def rename(self, process: str) -> None:
+        """Replace the name, for a process that learns its address only when it starts."""
+        self._process = process
+        self._sources = TimeSources(zlib.crc32(process.encode()))
+
+    def shift(self, seconds: float) -> None:
+        """Make this process's calendar wrong by so much, for an injected fault."""
+        self._clock.shift(seconds)
+
+    def known_states(self) -> list[node_pb2.ClockState]:
+        """Return this node's state and those of its recent callers."""
+        return [self.state(), *self._callers.recent(self._clock.boottime())]
 
     def state(self) -> node_pb2.ClockState:
         """Return what this process tells others about its clock."""
@@ -67,13 +88,24 @@ class TimeKeeper:
             held_time=None if origin is None else origin + clock.boottime(),
             offset_s=clock.offset_s(),
             is_agreed=clock.trust() is Trust.AGREED,
+            waiting_s=self._track_waiting(),
         )
+
+    def _track_waiting(self) -> float:
+        """Return for how long there has been no agreement. A cluster that has no nodes to compare yet needs none."""
+        if self._clock.trust() is Trust.AGREED or len(self._topology().nodes) < 2:
+            self._waiting_since = None
+            return 0.0
+        if self._waiting_since is None:
+            self._waiting_since = self._clock.boottime()
+        return self._clock.boottime() - self._waiting_since
 
     async def serve(self, message: bytes) -> bytes:
         """Node/Time: answer with this node's clock, and replace a guessed time by the caller's agreed one."""
         caller = node_pb2.ClockState.FromString(message)
         if caller.cluster_id != self._topology().cluster_id:
             return b""
+        self._callers.record(caller, self._clock.boottime())
         # A call's age is unknown, and is large after a freeze. So the nodes' answers get their chance first.
         if caller.HasField("held_time") and self._clock.trust() is Trust.GUESSED:
             earliest = caller.held_time - self._clock.boottime()

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Report(_message.Message):
-    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "disk_size", "disk_reserve", "disk_id", "short_of_space", "encrypted", "has_key_service", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level", "resumes", "stamp")
+    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "disk_size", "disk_reserve", "disk_id", "short_of_space", "encrypted", "has_key_service", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level", "resumes", "stamp", "clocks")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
@@ -34,6 +34,7 @@ class Report(_message.Message):
     SUPPORTED_LEVEL_FIELD_NUMBER: _ClassVar[int]
     RESUMES_FIELD_NUMBER: _ClassVar[int]
     STAMP_FIELD_NUMBER: _ClassVar[int]
+    CLOCKS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     node: _common_pb2.NodeRecord
     incarnation: int
@@ -59,10 +60,11 @@ class Report(_message.Message):
     supported_level: int
     resumes: bool
     stamp: bytes
-    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: bool = ..., encrypted: bool = ..., has_key_service: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: bool = ..., stamp: _Optional[bytes] = ...) -> None: ...
+    clocks: _containers.RepeatedCompositeFieldContainer[ClockState]
+    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: bool = ..., encrypted: bool = ..., has_key_service: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: bool = ..., stamp: _Optional[bytes] = ..., clocks: _Optional[_Iterable[_Union[ClockState, _Mapping]]] = ...) -> None: ...
 
 class ClockState(_message.Message):
-    __slots__ = ("cluster_id", "process", "node", "calendar", "held_time", "offset_s", "is_agreed")
+    __slots__ = ("cluster_id", "process", "node", "calendar", "held_time", "offset_s", "is_agreed", "waiting_s", "age_s")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     PROCESS_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
@@ -70,6 +72,8 @@ class ClockState(_message.Message):
     HELD_TIME_FIELD_NUMBER: _ClassVar[int]
     OFFSET_S_FIELD_NUMBER: _ClassVar[int]
     IS_AGREED_FIELD_NUMBER: _ClassVar[int]
+    WAITING_S_FIELD_NUMBER: _ClassVar[int]
+    AGE_S_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     process: str
     node: int
@@ -77,7 +81,9 @@ class ClockState(_message.Message):
     held_time: float
     offset_s: float
     is_agreed: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., process: _Optional[str] = ..., node: _Optional[int] = ..., calendar: _Optional[float] = ..., held_time: _Optional[float] = ..., offset_s: _Optional[float] = ..., is_agreed: bool = ...) -> None: ...
+    waiting_s: float
+    age_s: float
+    def __init__(self, cluster_id: _Optional[str] = ..., process: _Optional[str] = ..., node: _Optional[int] = ..., calendar: _Optional[float] = ..., held_time: _Optional[float] = ..., offset_s: _Optional[float] = ..., is_agreed: bool = ..., waiting_s: _Optional[float] = ..., age_s: _Optional[float] = ...) -> None: ...
 
 class RollCall(_message.Message):
     __slots__ = ("cluster_id", "node", "stamp", "name", "failure", "others", "is_waiting", "replaced")

@@ -10,6 +10,7 @@ from typing import Final
 
 from nicegui import ui
 
+from trizone.client.clock_status import describe_clocks
 from trizone.cluster.monitoring.traffic import STEP_S
 from trizone.console.model.cells import GridCell, rate_text, size_or_unknown, time_text
 from trizone.console.model.cluster_forms import split_partition
@@ -58,6 +59,7 @@ class _ClusterMap:
         with box("stack") as self._body:
             self._tiles = Redrawn("tiles", draw_tiles)
             self._problem = ProblemLine()
+            self._clocks = text(classes="problem")
             self._zones = Redrawn("zones", self._draw_zones)
             self._legend = Redrawn("chips", _draw_legend)
             self._code = CodePanel(frame.session.options, expanded=False)
@@ -113,6 +115,7 @@ class _ClusterMap:
         self._body.visible, allowed = True, picture.faults is not None
         show_state(self._health, picture.health)
         self._hint.text = picture.hint
+        self._clocks.text = " ".join(describe_clocks(picture.status.clocks))
         self._tiles.show(picture.totals())
         self._zones.show({name: node.zone for name, node in picture.nodes.items()})
         for name, node in picture.nodes.items():
