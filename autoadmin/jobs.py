@@ -40,10 +40,10 @@ def with_index_jobs(catalog: Catalog, change: CatalogChange, now: float) -> Cata
     return with_records(catalog, JOBS, jobs, change) or change
 
 
-def with_current_jobs(catalog: Catalog, view: View, now: float) -> CatalogChange | None:
+def with_current_jobs(catalog: Catalog, view: View, now: float, *, may_expire: bool = True) -> CatalogChange | None:
     """Return the change that brings all jobs up to date with the nodes' reports in `view`, or None if they are.
 
-    `now` is wall-clock time.
+    `now` is wall-clock time. Without `may_expire`, no job is deleted for its age.
     """
     topology = catalog.topology
     if not topology.enabled(Feature.CATALOG_RECORDS):
@@ -57,7 +57,7 @@ def with_current_jobs(catalog: Catalog, view: View, now: float) -> CatalogChange
             changed[job_id] = job.with_progress(parts)
         elif not job.running and len(job.parts) > 1:
             changed[job_id] = _with_parts_summed(job)
-    return with_records(catalog, JOBS, changed | dict.fromkeys(_expired_job_ids(jobs, now)))
+    return with_records(catalog, JOBS, changed | dict.fromkeys(_expired_job_ids(jobs, now if may_expire else 0.0)))
 
 
 def _missing_index_jobs(topology: Topology, tables: Iterable[CatalogTable], now: float) -> Iterator[tuple[str, Job]]:

@@ -15,7 +15,7 @@ from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.scaling import PeakTracker, Units, with_scaled_tables
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, Trust, knows_time
 from trizone.cluster.settings import AutoAdminSettings
 
 INTERVAL_S, INTERVAL_MAX_S = 1.0, 4.0
@@ -27,7 +27,7 @@ async def run_periodically(control: Control, adoption: Adoption, clock: Clock, t
     """Run each task once per interval and commit its change, until cancelled.
 
     Tasks are skipped while this member does not lead, or still has to recover a lost catalog from the storage nodes
-    (`adoption.needed`).
+    (`adoption.needed`), or has not compared its clock with theirs.
     """
     compute_s = 0.0
 
@@ -43,7 +43,7 @@ async def run_periodically(control: Control, adoption: Adoption, clock: Clock, t
         await asyncio.sleep(min(max(INTERVAL_S, INTERVAL_PER_COMPUTE_TIME * compute_s), INTERVAL_MAX_S))
         compute_s = 0.0
         for task in tasks:
-            if control.serving and not adoption.needed:
+            if control.serving and not adoption.needed and clock.trust() is not Trust.UNCHECKED:
                 await control.attempt(partial(timed, task))
 
 
@@ -58,8 +58,12 @@ def capacity_tasks(admission: Admission, settings: AutoAdminSettings, clock: Clo
         """Return the table's consumption in each finished minute, oldest first."""
         return admission.consumption.minutes(table, clock.boottime())
 
+    def scale(catalog: Catalog) -> CatalogChange | None:
+        """Apply auto scaling, unless a guessed time could run the wrong scheduled actions."""
+        return with_scaled_tables(catalog, settings.region, minutes, clock.wall()) if knows_time(clock) else None
+
     return [
         lambda _: admission.expire(),
-        lambda catalog: with_scaled_tables(catalog, settings.region, minutes, clock.wall()),
+        scale,
         lambda catalog: peaks.change(catalog, admission.consumption.peak, clock.boottime()),
     ]

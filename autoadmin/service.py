@@ -54,7 +54,7 @@ from trizone.cluster.net.transport import (
     UnaryHandler,
 )
 from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
 from trizone.cluster.settings import AutoAdminSettings
@@ -111,7 +111,11 @@ class AutoAdmin:
         self.archive = ArchiveService(self._control, self._adoption, archive, settings, clock, self.key_ring)
         self._tables = Tables(self._control, self._adoption, settings, clock, self.archive, self.keys, self._levels)
         self._records = RecordCalls(self._control, self._adoption)
-        self._periodic: list[Make] = [lambda catalog: with_current_jobs(catalog, self._control.view, clock.wall())]
+        self._periodic: list[Make] = [
+            lambda catalog: with_current_jobs(
+                catalog, self._control.view, clock.wall(), may_expire=may_delete_by_age(clock)
+            )
+        ]
         self.splits = SplitControl(self._control, self._records, self.admission, settings, clock)
         self._periodic += [*capacity_tasks(self.admission, settings, clock), *self.splits.tasks, *self.archive.tasks]
         self._events = EventLog()

@@ -171,7 +171,7 @@ class TableKeyControl:
         changes: list[KeyChange] = []
         for table, keys in encrypted:
             message, known = ring.refusal(keys), table.key_refusal
-            if message is not None and (known is None or known.message != message):
+            if message is not None and (known is None or known.message != message) and self._clock.may_stamp():
                 _log.warning("table %s is locked: %s", _name(table), message)
                 changes.append((table, keys, KeyRefusal(known.since if known else self._clock.wall(), message)))
             elif message is None and known is not None and ring.cipher(keys) is not None:

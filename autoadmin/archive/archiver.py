@@ -17,6 +17,7 @@ from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.archive.pins import PINS
 from trizone.autoadmin.archive.stack_archiver import StackArchiver
 from trizone.autoadmin.archive.table_archiver import TableArchiver
+from trizone.autoadmin.clock_waits import until_checked
 from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import (
@@ -69,7 +70,7 @@ class Archiver:
         self._supervised = Tasks()
         self._problem = ""
         self._logged_pins: set[str] = set()
-        self._began = context.clock.wall()
+        self._began = context.clock.boottime()
         self.tables: dict[int, TableArchiver] = {}
 
     def wake(self) -> None:
@@ -80,6 +81,7 @@ class Archiver:
         """Work until cancelled."""
         try:
             while True:
+                await until_checked(self._context.clock)
                 self._woken.clear()
                 await self._attempt()
                 await wait_at_most(self._woken, TICK_S)
@@ -204,7 +206,7 @@ class Archiver:
     async def _copy_catalog(self, claim: FolderClaim) -> None:
         context, last = self._context, self._copy
         topology, now = context.control.topology, context.clock.wall()
-        is_due = last is None or now - last.time > COPY_AGAIN_S
+        is_due = last is None or abs(now - last.time) > COPY_AGAIN_S
         stacks, is_behind = (self._stacks.names, bool(self._stacks.problem)) if self._stacks else ((), False)
         if (
             is_due
@@ -215,7 +217,7 @@ class Archiver:
             if has_changed := last is None or replace(copy, time=last.time) != last:
                 await claim.renew()  # a cluster that goes back to an earlier catalog then forks before it writes here
             if has_changed or is_due:
-                document = encode_document(copy)
+                document = encode_document(replace(copy, version=topology.at))
                 for key in latest_keys(claim.root):
                     await claim.put(key, document)
                 self._copy, self._named_parents = copy, copy.sources_in(claim.fork.parents if claim.fork else ())
@@ -226,7 +228,7 @@ class Archiver:
     async def _expire_cluster_backups(self, claim: FolderClaim) -> None:
         prefix = names.root_prefix(claim.root) + RETIRED_CATALOGS
         for name in await names_in(self._store, prefix, names.RETIRED):
-            if self._context.now_ms() - names.Retired.parse(name).time >= self._context.grace_s * 1000:
+            if self._context.ages.has_expired(names.Retired.parse(name).time, self._context.grace_s):
                 await self._store.delete(prefix + name)
 
     def problem_of(self, table: int) -> str:
@@ -259,7 +261,7 @@ class Archiver:
         for key, backup in BACKUPS.all(self._context.control.topology.records).items():
             gaps = {"the table was locked": backup.locked_s, "objects in the archive were damaged": backup.lost_s}
             causes, gap_s = " and ".join(cause for cause in gaps if gaps[cause] > 0), sum(gaps.values())
-            if causes and self._context.clock.wall() - backup.created - gap_s < 7 * REPORTED_S:
+            if causes and abs(self._context.clock.wall() - backup.created - gap_s) < 7 * REPORTED_S:
                 yield (
                     f"The system backup {key} lacks the last {gap_s:.3f} s before its table's deletion, "
                     f"because {causes}"
@@ -273,7 +275,7 @@ class Archiver:
         needed = f". Tables that still need the former folder: {inheriting}" if inheriting else ""
         if not needed and (self._named_parents != {} or self._is_read(fork.parents)):
             needed = ". It may still need the former folder"
-        if needed or self._context.clock.wall() - fork.time < REPORTED_S:
+        if needed or abs(self._context.clock.wall() - fork.time) < REPORTED_S:
             yield (
                 f"The cluster was rolled back, or a copy was started: {fork.reason}. Its history has forked from "
                 f"clusters/{fork.parents[0]}, which it leaves alone, and continues in clusters/{root.name}{needed}"
@@ -285,15 +287,15 @@ class Archiver:
         for key, job in JOBS.all(self._context.control.topology.records).items():
             is_damage = job.state == "FAILED" and job.failure_code == ArchiveDamagedError.code
             is_reported = key in examined and job.damaged_object  # by the task that checks that object
-            if is_damage and not is_reported and now - job.ended < REPORTED_S:
+            if is_damage and not is_reported and abs(now - job.ended) < REPORTED_S:
                 source = job.details(ReadingJob).archived
                 yield f"The {job.kind} of {job.subject} from clusters/{source and source.root} failed: {job.note}"
 
     def lag_s(self) -> float:
         """The age of the oldest change that the archive may lack, of the tables that are not locked."""
-        now, topology, needs = self._context.clock.wall(), self._context.control.topology, self._context.needs()
+        now, topology, needs = self._context.clock.boottime(), self._context.control.topology, self._context.needs()
         followed = [key for key, each in needs.items() if each.follows and not refusal_of(topology, key)]
         if not followed:
             self._began = now
-        times = [self.tables[table].through / 1000 for table in followed if table in self.tables]
-        return max(0.0, now - min(times, default=self._began))
+        lags = [self.tables[table].lag_s for table in followed if table in self.tables]
+        return max(0.0, max(lags, default=now - self._began))

@@ -310,7 +310,7 @@ class BackupKeeper:
         claim, folder = self._writer.claim, self._folder
         if contents.keys is not None:  # a restore gives the new table the key that the record names
             backup = replace(backup, table=replace(backup.table, sse_key=contents.keys.chosen))
-        finished = replace(backup, available=True, source=self._source(key, contents.time))
+        finished = replace(backup, available=True, source=self._source(key, backup))
         if claim.has_histories:
             document = encode_document(BackupManifest(key, finished, contents))
             await claim.put(folder.backups + names.backup_name(key, contents.time), document)
@@ -318,9 +318,11 @@ class BackupKeeper:
             self._sweeper.later()
         return finished
 
-    def _source(self, key: str, time: int) -> ArchivedPeriod:
+    def _source(self, key: str, backup: Backup) -> ArchivedPeriod:
         """Return the place in this history's folder from which the backup with the id `key` is restored."""
-        source = ArchivedPeriod.at(self._folder.root, self._folder.table, time)
+        assert backup.source is not None
+        time = backup.source.period.last
+        source = ArchivedPeriod.at(self._folder.root, self._folder.table, time, backup.source.offset)
         return replace(source, backup=names.backup_name(key, time)) if self._writer.claim.has_histories else source
 
     async def _adopt(self, unlisted: dict[str, Backup]) -> bool:
@@ -340,8 +342,8 @@ class BackupKeeper:
                 self._fail(key, f"cannot be restored. {error}")
                 return True
         key, runs = self._adopting
-        if await self._copy_some(runs) and (source := unlisted[key].source) is not None:
-            await self._update_catalog({key: replace(unlisted[key], source=self._source(key, source.period.last))})
+        if await self._copy_some(runs):
+            await self._update_catalog({key: replace(unlisted[key], source=self._source(key, unlisted[key]))})
         return True
 
     async def _begin_adoption(self, key: str, backup: Backup) -> list[Run]:

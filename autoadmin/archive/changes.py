@@ -2,7 +2,8 @@
 
 A change has the time of its leader's clock, clamped to what the archiver has observed: it happened after the last read
 that did not find it, and before the reply that holds it. So a restorable time never gains a change later, and a wrong
-clock on a storage node moves a change by at most one polling interval.
+clock on a storage node moves a change by at most one polling interval. A time that is far off puts that interval in
+doubt (table_clock.py).
 """
 
 from __future__ import annotations
@@ -18,14 +19,14 @@ from msgspec.structs import replace
 from trizone.autoadmin.archive.claim import DivergedError
 from trizone.autoadmin.archive.needs import Cut
 from trizone.autoadmin.archive.partitions import read_partition
+from trizone.autoadmin.archive.table_clock import TableClock
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive.encoding import CHANGES, ChangeRow
-from trizone.cluster.archive.manifest import FOREVER, Cursor, TableManifest
-from trizone.cluster.archive.records import ArchivedPeriod
+from trizone.cluster.archive.manifest import Cursor, TableManifest
+from trizone.cluster.archive.periods import FOREVER
 from trizone.cluster.catalog.topology import Partition, PartitionState
 from trizone.cluster.requests.executor import Executor
-from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError, unavailable
@@ -55,12 +56,11 @@ class ChangeCopy:
     Cursors that pass no change advance only in memory, so an idle table writes nothing.
     """
 
-    def __init__(self, writer: TableWriter, calls: Executor, clock: Clock) -> None:
+    def __init__(self, writer: TableWriter, calls: Executor, clock: TableClock) -> None:
         self._writer = writer
         self._calls = calls
         self._clock = clock
         self._cursors = dict(writer.saved.cursors)
-        self._time = writer.saved.clock
         self._rows: list[ChangeRow] = []
         self._size = 0
         self._released: set[int] = set()
@@ -84,11 +84,7 @@ class ChangeCopy:
         folder, time = self._writer.folder, self._writer.saved.through
         late = sum(count for at, count in (self._late or {}).items() if at > time)
         items, size = (sum(counts[at] for counts in self._counts.values()) for at in (0, 1))
-        return Cut(ArchivedPeriod.at(folder.root, folder.table, time), items - late, size, self._is_flushed)
-
-    def _now(self) -> int:
-        self._time = max(self._time, int(self._clock.wall() * 1000))
-        return self._time
+        return Cut(folder.moment(self._writer.saved, time), items - late, size, self._is_flushed)
 
     def _start(self, position: int, epoch: int, through: int) -> Cursor:
         """An older node would let a cursor's `mark` fall behind."""
@@ -96,13 +92,14 @@ class ChangeCopy:
 
     async def begin(self) -> None:
         """Start at each partition's current position. Raises ApiError."""
-        self._time += 1
-        began, cursors = self._now(), {}
+        self._clock.time += 1
+        began, cursors = self._clock.now(), {}
         for partition in self._calls.topology.partitions_of(self._writer.folder.table):
             reply = await read_partition(self._calls, partition, storage_pb2.ArchiveRead())
             cursors[partition.id] = self._start(reply.archive.position, reply.archive.epoch, began)
-        self._cursors, self._time = cursors, self._now() + 1
-        await self._writer.save(replace(self._advanced(), origin=self._time))
+        self._cursors = cursors
+        self._clock.time = self._clock.now() + 1
+        await self._writer.save(replace(self._advanced(), origin=self._clock.time))
 
     async def copy(self, *, flush: bool, postpone: Callable[[], bool]) -> None:
         """Archive the changes so far. Raises ApiError after it has copied those of the partitions that answer.
@@ -116,6 +113,7 @@ class ChangeCopy:
             self._late = Counter()
             failure = await self._read_all()
         is_urgent = flush or self._size >= HELD_BYTES or self._cursors.keys() != self._writer.saved.cursors.keys()
+        is_urgent |= self._clock.timeline != self._writer.saved.timeline
         if is_urgent or (self._rows and (failure is not None or not postpone())):
             await self._save()
         if self._writer.spare.cursors and self._writer.spare.cursors.keys() != self._cursors.keys():
@@ -126,7 +124,8 @@ class ChangeCopy:
         self._is_flushed = flush
 
     def _advanced(self) -> TableManifest:
-        return replace(self._writer.saved, cursors=dict(self._cursors), clock=self._time)
+        clock = self._clock
+        return replace(self._writer.saved, cursors=dict(self._cursors), clock=clock.time, timeline=clock.timeline)
 
     async def _save(self) -> None:
         runs = (await self._writer.put_changes(self._rows),) if self._rows else ()
@@ -164,7 +163,7 @@ class ChangeCopy:
             mark=cursor.mark,
             mark_crc=cursor.mark_crc,
         )
-        asked_at = self._now()
+        asked_at = self._clock.now()
         try:
             reply = await read_partition(self._calls, partition, request)
         except ApiError as error:
@@ -185,10 +184,12 @@ class ChangeCopy:
     def _take(self, partition: Partition, found: storage_pb2.ArchiveRows, asked_at: int) -> tuple[int, ...] | ApiError:
         cursor = self._cursors[partition.id]
         through = cursor.through
-        if rows := timed(CHANGES.decode(found.rows), through, self._now()):
+        now = self._clock.now()
+        if rows := timed(self._clock.translated(CHANGES.decode(found.rows), through), through, now):
             self._rows += rows
             self._size += len(found.rows)
-            through, self._time = rows[-1][1] - 1, max(self._time, rows[-1][1])
+            through = rows[-1][1] - 1
+            self._clock.time = max(self._clock.time, rows[-1][1])
             if self._late is not None:
                 for row in rows:
                     self._late[row[1]] += _added_items(row)

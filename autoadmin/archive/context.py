@@ -7,6 +7,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
+from trizone.autoadmin.archive.ages import Ages
 from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.executor import Control
 from trizone.cluster.archive.encoding import ArchiveKeyError
@@ -105,6 +106,7 @@ class ArchiverContext:
         self.settings = settings
         self.needs = needs
         self.turns = Turns()
+        self.ages = Ages(clock)
         self.full_at = float("-inf")
         self.is_short_of_space = False
         self._yields = False

@@ -11,8 +11,9 @@ from msgspec.structs import replace
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
 from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.cluster.archive.encoding import ArchiveDamagedError
-from trizone.cluster.archive.manifest import FOREVER, Period, TableManifest
+from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.names import backup_name
+from trizone.cluster.archive.periods import FOREVER, Period
 from trizone.cluster.archive.records import (
     BACKUPS,
     DELETED_BACKUPS,
@@ -125,15 +126,26 @@ def with_archive_readers(catalog: Catalog, needs: Mapping[int, Needs]) -> Catalo
     return next_change(catalog, tables=tuple(CatalogTable(table, version) for table in changed)) if changed else None
 
 
-def without_expired_backups(catalog: Catalog, now: float) -> CatalogChange | None:
-    """Delete old system backups, and unfinished backups of deleted tables."""
+def without_expired_backups(catalog: Catalog, now: float | None) -> CatalogChange | None:
+    """Delete old system backups unless the time is unknown, and unfinished backups of deleted tables."""
     gone = [
         key
         for key, backup in BACKUPS.all(catalog.topology.records).items()
-        if 0 < backup.expires <= now
+        if (now is not None and 0 < backup.expires <= now and not backup.undated)
         or not (backup.available or backup.expires or catalog.topology.live_table(backup.table.id))
     ]
     return with_records(catalog, BACKUPS, dict.fromkeys(gone))
+
+
+def with_dated_backups(catalog: Catalog, now: float) -> CatalogChange | None:
+    """Begin the lifetime of the system backups that were made without an agreed time."""
+    expires = now + SYSTEM_BACKUP_S
+    dated = {
+        key: replace(backup, created=backup.created + expires - backup.expires, expires=expires, undated=False)
+        for key, backup in BACKUPS.all(catalog.topology.records).items()
+        if backup.undated
+    }
+    return with_records(catalog, BACKUPS, dated)
 
 
 def with_backup_moments(
@@ -162,11 +174,13 @@ def with_changed_backups(catalog: Catalog, backups: Mapping[str, Backup | None])
     return with_records(catalog, BACKUPS, changed)
 
 
-def with_system_backup(catalog: Catalog, deletion: CatalogChange, table: Table, cut: Cut, now: float) -> CatalogChange:
+def with_system_backup(
+    catalog: Catalog, deletion: CatalogChange, table: Table, cut: Cut, now: float | None
+) -> CatalogChange:
     """A table's deletion together with its last backup. Release 288832b would delete an unfinished one."""
-    name, time = f"{table.name}$DeletedTableBackup", cut.source.period.last / 1000
+    name, time = f"{table.name}$DeletedTableBackup", cut.source.calendar_time / 1000
     available = not catalog.topology.enabled(Feature.ARCHIVE_HISTORIES)
     backup = Backup(name, recorded_table(table), time, cut.source, cut.items, cut.size, available, exact=cut.exact)
-    locked_s = 0.0 if cut.exact else max(0.0, now - time)
-    backup = replace(backup, expires=time + locked_s + SYSTEM_BACKUP_S, locked_s=locked_s)
+    locked_s = 0.0 if cut.exact or now is None else max(0.0, now - time)
+    backup = replace(backup, expires=time + locked_s + SYSTEM_BACKUP_S, locked_s=locked_s, undated=now is None)
     return with_records(catalog, BACKUPS, {backup_id(table.name, time, bytes(4)): backup}, deletion) or deletion

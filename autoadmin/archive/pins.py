@@ -10,6 +10,7 @@ import math
 import re
 from typing import Final
 
+from trizone.autoadmin.archive.ages import latest_possible_ms
 from trizone.cluster.archive.folder import names_in
 from trizone.cluster.archive.records import ArchiveRoot
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError, StoreUnavailableError
@@ -44,7 +45,7 @@ class Pins:
         """Pin all parents for at least so long. All attempts at one renewal write the same keys."""
         seconds = max(seconds, LASTS_MIN_S)
         period = seconds / RENEWALS
-        until = f"{int((math.ceil(self._clock.wall() / period) * period + seconds) * 1000):014d}"
+        until = f"{int((math.ceil(latest_possible_ms(self._clock) / 1000 / period) * period + seconds) * 1000):014d}"
         if until == self._until:
             return
         self._may_exist = True

@@ -9,10 +9,19 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
+import msgspec
+
 from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.archive.archiver import Archiver
 from trizone.autoadmin.archive.context import ArchiverContext, refusal_of, table_cipher
-from trizone.autoadmin.archive.needs import Cut, Needs, needs_of, with_archive_readers, without_expired_backups
+from trizone.autoadmin.archive.needs import (
+    Cut,
+    Needs,
+    needs_of,
+    with_archive_readers,
+    with_dated_backups,
+    without_expired_backups,
+)
 from trizone.autoadmin.archive.table_archiver import TableArchiver
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.consensus.member import NotLeader
@@ -28,7 +37,7 @@ from trizone.cluster.net.transport import Transport
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, ObjectStoreError
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, knows_time, may_delete_by_age
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.wire import admin_pb2
@@ -64,7 +73,7 @@ class ArchiveService:
         self._archiver: Archiver | None = None
         self._known: tuple[Topology | None, dict[int, Needs]] = (None, {})
         self._unshared: dict[str, float] = {}  # when each problem was last seen
-        self.tasks: list[Make] = [self._with_readers, lambda catalog: without_expired_backups(catalog, clock.wall())]
+        self.tasks: list[Make] = [self._with_readers, self._age_backups]
 
     def _needs(self) -> dict[int, Needs]:
         """Once the cluster has used an archive, a leader without the setting counts as an outage of it."""
@@ -75,6 +84,12 @@ class ArchiveService:
 
     def _with_readers(self, catalog: Catalog) -> CatalogChange | None:
         return with_archive_readers(catalog, self._needs())
+
+    def _age_backups(self, catalog: Catalog) -> CatalogChange | None:
+        if not may_delete_by_age(self._clock):
+            return without_expired_backups(catalog, None)
+        now = self._clock.wall()
+        return with_dated_backups(catalog, now) or without_expired_backups(catalog, now)
 
     async def run(self, transport: Transport, random: RandomSource) -> None:
         """Start an archiver in each term that has work for one, until cancelled."""
@@ -134,6 +149,9 @@ class ArchiveService:
         window = None if archiver is None else archiver.manifest.window(self._needs().get(table, Needs()).days)
         if archiver is not None and window is not None:
             reply.root, (reply.earliest_ms, reply.latest_ms) = archiver.root, window
+            reply.timeline = msgspec.json.encode(archiver.manifest.times)
+        if knows_time(self._clock):
+            reply.agreed_time = self._clock.wall()
         return reply
 
     async def last_cut(self, table: Table) -> Cut | None:

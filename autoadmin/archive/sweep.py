@@ -21,8 +21,9 @@ from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import decode_manifest, names_in
-from trizone.cluster.archive.manifest import Period, Run, TableManifest
+from trizone.cluster.archive.manifest import Run, TableManifest
 from trizone.cluster.archive.names import Retired
+from trizone.cluster.archive.periods import Period
 from trizone.cluster.objects.store import NoSuchKeyError
 
 SWEEP_S = 60.0
@@ -117,7 +118,7 @@ class Sweeper:
         self._may_have_lost_plain = False
 
     def _has_expired(self, retired_at: int) -> bool:
-        is_old = self._context.now_ms() - retired_at >= self._context.grace_s * 1000
+        is_old = self._context.ages.has_expired(retired_at, self._context.grace_s)
         return is_old and not self._writer.claim.pins.holders
 
     async def _find_garbage(self, needs: Needs, in_use: set[str]) -> None:

@@ -19,6 +19,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trizone.autoadmin.archive.ages import latest_possible_ms
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.changes import ChangeCopy, GapError
 from trizone.autoadmin.archive.claim import DivergedError, FolderClaim
@@ -26,12 +27,15 @@ from trizone.autoadmin.archive.context import ArchiverContext, refusal_of
 from trizone.autoadmin.archive.needs import Cut, Needs, with_backup_moments
 from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.autoadmin.archive.sweep import Sweeper
+from trizone.autoadmin.archive.table_clock import TableClock
 from trizone.autoadmin.archive.upkeep import Upkeep
 from trizone.autoadmin.archive.writer import TableWriter
+from trizone.autoadmin.clock_waits import until_checked
 from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
-from trizone.cluster.archive.records import ArchivedPeriod, Backup
+from trizone.cluster.archive.records import Backup
+from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStoreError, StoreFullError
 from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.dynamo.errors import ApiError
@@ -56,10 +60,13 @@ class TableArchiver:
     def __init__(self, table: int, claim: FolderClaim, context: ArchiverContext) -> None:
         self._table = table
         self._context = context
-        self._writer = TableWriter(claim, table, context.now_ms, partial(context.unlock, table))
+        self._writer = TableWriter(
+            claim, table, partial(latest_possible_ms, context.clock), partial(context.unlock, table)
+        )
         self._sweeper = Sweeper(self._writer, context)
         self._upkeep = Upkeep(self._writer, self._sweeper, context)
         self._backups = BackupKeeper(self._writer, self._sweeper, context)
+        self._clock: TableClock | None = None
         self._changes: ChangeCopy | None = None
         self._snapshot: SnapshotCopy | None = None
         self._flush_waiters: list[asyncio.Future[Cut | None]] = []
@@ -74,6 +81,11 @@ class TableArchiver:
     def manifest(self) -> TableManifest:
         """The table's manifest as it was last saved in the archive."""
         return self._writer.saved
+
+    @property
+    def lag_s(self) -> float:
+        """The age of the oldest change that the archive may lack."""
+        return (self._context.now_ms() - self.manifest.times.calendar_time(self.through)) / 1000
 
     @property
     def root(self) -> str:
@@ -155,6 +167,7 @@ class TableArchiver:
 
     async def _attempt(self) -> None:
         """Run one step and record its error, if any. Then wait until the next step is due."""
+        await until_checked(self._context.clock)
         self._woken.clear()
         try:
             async with self._context.turns.take():
@@ -203,7 +216,7 @@ class TableArchiver:
         writer = self._writer
         if not writer.is_open:
             await writer.open()
-            self.through = self.manifest.through or self.through
+            self.through = self.manifest.through or self.through + self.manifest.times.offset
             self._sweeper.later()
             if writer.spare_name or not self._needs().follows:
                 self._sweeper.soon()
@@ -216,7 +229,7 @@ class TableArchiver:
         elif refusal_of(self._context.control.topology, self._table):  # the nodes keep the changes that are left
             self._changes = self._snapshot = None
             self._next_copy_at = self._context.clock.boottime() + self._idle_pause_s()
-            cut = Cut(ArchivedPeriod.at(self.root, self._table, self.manifest.latest), 0, 0, exact=False)
+            cut = Cut(writer.folder.moment(self.manifest, self.manifest.latest), 0, 0, exact=False)
         else:
             try:
                 cut = await self._follow(needs, flush=bool(waiting))
@@ -280,7 +293,10 @@ class TableArchiver:
         Raises GapError if a partition no longer has changes that the archive lacks.
         """
         context, writer = self._context, self._writer
-        changes = self._changes = self._changes or ChangeCopy(writer, context.calls, context.clock)
+        self._clock = self._clock or TableClock(
+            context.clock, lambda: writer.saved, lambda: context.control.topology.enabled(Feature.AGREED_TIME)
+        )
+        changes = self._changes = self._changes or ChangeCopy(writer, context.calls, self._clock)
         if not self.manifest.cursors:
             await changes.begin()
         flush = flush or self._needs_flush(needs)
@@ -322,8 +338,7 @@ class TableArchiver:
 
         def postpone() -> bool:
             """Book a turn for a small upload, and return whether it must wait. An upload is postponed only once."""
-            lag_s = (self._context.now_ms() - self.through) / 1000
-            if wait_s := 0 if was_postponed else self._context.book_upload(lag_s):
+            if wait_s := 0 if was_postponed else self._context.book_upload(self.lag_s):
                 self._changed_at, self._next_copy_at = began, self._context.clock.boottime() + wait_s
             return wait_s > 0
 

@@ -14,8 +14,10 @@ from trizone.autoadmin.archive.writer import NoRoomToCopyError, TableWriter
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError, verify_run
 from trizone.cluster.archive.folder import names_in
-from trizone.cluster.archive.manifest import DAY_MS, FOREVER, Period, Run, pruned
+from trizone.cluster.archive.manifest import DAY_MS, Run, pruned
+from trizone.cluster.archive.periods import FOREVER, Period
 from trizone.cluster.objects.store import StoreFullError
+from trizone.cluster.runtime.clock import knows_time, may_delete_by_age
 
 GRACE_MS = 600_000
 """Times stay this long after they leave the window, for a restore that was just accepted."""
@@ -48,11 +50,12 @@ class Upkeep:
         await self._prune(needs())
         await self._merge()
         await self._sweeper.step(needs(), (*in_use, *self._unscrubbed, *self._uncopied))
-        scrubbed_s = (self._context.now_ms() - self._writer.saved.scrubbed_at) / 1000
+        scrubbed_s = abs(self._context.now_ms() - self._writer.saved.scrubbed_at) / 1000  # it may be in the future
+        is_scrub_due = scrubbed_s >= self._context.settings.archive_scrub_interval and knows_time(self._context.clock)
         if self._writer.saved.inherited:
             with contextlib.suppress(NoRoomToCopyError):
                 await self._copy_inherited()
-        elif self._unscrubbed or scrubbed_s >= self._context.settings.archive_scrub_interval:
+        elif self._unscrubbed or is_scrub_due:
             await self._scrub(needs())
 
     async def verify_present(self) -> None:
@@ -74,7 +77,9 @@ class Upkeep:
 
     async def _prune(self, needs: Needs) -> None:
         saved, wanted = self._writer.saved, list(needs.periods)
-        since = saved.recovery_since and max(saved.recovery_since, saved.through - needs.days * DAY_MS - GRACE_MS)
+        since = saved.recovery_since
+        if since and may_delete_by_age(self._context.clock) and not self._is_ahead():
+            since = max(since, saved.time_before(needs.days * DAY_MS + GRACE_MS))
         if needs.days:
             wanted.append(Period(min(since or FOREVER, saved.latest), FOREVER))
         if (kept := pruned(saved, wanted)) != saved:
@@ -84,6 +89,11 @@ class Upkeep:
                 self._uncopied = []  # a fork must not wait for space to copy what it no longer needs
             await self._writer.save(replace(kept, recovery_since=since))
             await self._writer.settle()
+
+    def _is_ahead(self) -> bool:
+        """Return whether the manifest ends in the future, because it does not know of a correction yet."""
+        saved = self._writer.saved
+        return saved.times.calendar_time(saved.through) > self._context.now_ms() + GRACE_MS
 
     async def _merge(self) -> None:
         saved = self._writer.saved

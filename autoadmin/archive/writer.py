@@ -45,7 +45,7 @@ class NoRoomToCopyError(Exception):
 def _essence(manifest: TableManifest) -> object:
     """Without what changes while the table is idle."""
     marks = {partition: cursor.mark for partition, cursor in manifest.cursors.items()}
-    states = manifest.recovery_since, manifest.inherited, manifest.miscounted, manifest.keys
+    states = manifest.recovery_since, manifest.inherited, manifest.miscounted, manifest.keys, manifest.timeline
     return manifest.runs, manifest.lists, marks, states
 
 

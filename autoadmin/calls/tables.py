@@ -27,6 +27,7 @@ from trizone.autoadmin.catalog.lazy_partitions import may_be_lazy
 from trizone.autoadmin.catalog.left_targets import with_left_targets
 from trizone.autoadmin.catalog.record_changes import with_swapped_record
 from trizone.autoadmin.catalog.remains import with_remains, without_due_remains
+from trizone.autoadmin.clock_waits import until_may_stamp
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.jobs import with_index_jobs
 from trizone.autoadmin.levels import Levels
@@ -38,7 +39,7 @@ from trizone.autoadmin.table_keys import TableKeyControl
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.convert import record_from_wire, table_to_wire
 from trizone.cluster.catalog.topology import CatalogTable, Topology
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, knows_time, may_delete_by_age
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import ApiError
@@ -72,6 +73,7 @@ class Tables:
         self._keys = keys
         self._archive = archive
         self._clock = clock
+        self._remains_stay_until = float("-inf")  # the boot time until which some may be younger than their date
         self._control = control
         self._adoption = adoption
         self._settings = settings
@@ -96,7 +98,10 @@ class Tables:
         """The periodic task that ends the streams of deleted tables."""
         if not catalog.topology.remains:
             return None
-        return without_due_remains(catalog, self._clock.wall(), self._settings, needing_room(self._control.situation()))
+        clock = self._clock
+        short = needing_room(self._control.situation())
+        may_expire = may_delete_by_age(clock) and clock.boottime() >= self._remains_stay_until
+        return without_due_remains(catalog, clock.wall(), self._settings, short, may_expire=may_expire)
 
     async def _answer(self, message: bytes, work: Callable[[admin_pb2.TableRequest], Awaitable[Reply]]) -> bytes:
         request = admin_pb2.TableRequest.FromString(message)
@@ -174,6 +179,7 @@ class Tables:
             _log.warning("table %s is not led everywhere after %g s", made.name, self._settings.create_timeout)
 
     async def _update(self, request: admin_pb2.TableRequest) -> Reply:
+        await until_may_stamp(self._clock)
         wanted, rekeyed = decode_table(request.definition), None
         before = self._control.topology.table_named(request.name)
         if before is not None and before.sse_key != wanted.sse_key and not request.inherits_key:
@@ -203,6 +209,8 @@ class Tables:
 
     async def _delete(self, request: admin_pb2.TableRequest) -> Reply:
         gone: list[Table] = []
+        clock = self._clock
+        await until_may_stamp(clock)
         table = self._control.topology.table_named(request.name)
         cut = None if table is None else await self._archive.last_cut(table)
 
@@ -211,11 +219,15 @@ class Tables:
             gone[:] = [catalog.topology.tables[change.update.removed_tables[0]].table]
             if gone[0].streams:
                 short = needing_room(self._control.situation())
-                change = with_remains(catalog, change, gone[0], self._clock.wall(), self._settings, short)
+                change = with_remains(
+                    catalog, change, gone[0], clock.wall(), self._settings, short, may_expire=may_delete_by_age(clock)
+                )
+                if not knows_time(clock):
+                    self._remains_stay_until = clock.boottime() + self._settings.stream_retention
             change = with_left_targets(catalog, change, request.name, None, self._settings.region)
             if cut is None or cut.source.table != gone[0].id:
                 return change
-            return with_system_backup(catalog, change, gone[0], cut, self._clock.wall())
+            return with_system_backup(catalog, change, gone[0], cut, clock.wall() if knows_time(clock) else None)
 
         topology = await self._control.change(make)
         _log.info("table %s is deleted", request.name)

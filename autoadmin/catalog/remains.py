@@ -25,13 +25,15 @@ def with_remains(
     now: float,
     settings: AutoAdminSettings,
     short: AbstractSet[int],
+    *,
+    may_expire: bool = True,
 ) -> CatalogChange:
     """The `deletion` of a `table` with streams, changed to keep them. `short`: the nodes that need their space."""
     topology, update = catalog.topology, deletion.update
     if table.loading or not settings.deleted_tables_kept or not topology.enabled(Feature.DELETED_TABLES):
         return deletion
     remains = _remains_of(table, now)
-    if _is_due(topology, remains, _horizon(now, settings), short):
+    if _is_due(topology, remains, _horizon(now if may_expire else 0.0, settings), short):
         return deletion
     oldest = [each.id for each in topology.remains[settings.deleted_tables_kept - 1 :]]
     removed = (*(each for each in update.removed_tables if each != table.id), *oldest)
@@ -45,10 +47,10 @@ def with_remains(
 
 
 def without_due_remains(
-    catalog: Catalog, now: float, settings: AutoAdminSettings, short: AbstractSet[int]
+    catalog: Catalog, now: float, settings: AutoAdminSettings, short: AbstractSet[int], *, may_expire: bool = True
 ) -> CatalogChange | None:
     """Drop the remains that have expired, or have a replica on one of the nodes that are `short` of space."""
-    topology, horizon = catalog.topology, _horizon(now, settings)
+    topology, horizon = catalog.topology, _horizon(now if may_expire else 0.0, settings)
     due = tuple(each.id for each in topology.remains if _is_due(topology, each, horizon, short))
     if not due:
         return None

@@ -12,6 +12,7 @@ from trizone.autoadmin.admission.service import Admission
 from trizone.autoadmin.calls.records import RecordCalls
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.catalog.record_changes import with_records
+from trizone.autoadmin.clock_waits import until_may_stamp
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.splits.orders import with_requested_split, with_split_orders
 from trizone.autoadmin.splits.outcomes import with_seals, with_split_progress, without_retired_parents
@@ -51,6 +52,7 @@ class SplitControl:
         request, control = admin_pb2.SplitRequest.FromString(message), self._control
 
         async def order() -> None:
+            await until_may_stamp(self._clock)
             await control.grow(lambda catalog: with_requested_split(catalog, control.view, request, self._clock.wall()))
 
         return await self._calls.answer(request.cluster_id, JOBS.key(request.job), order)

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 from trizone.cluster.archive.catalog_copy import CatalogCopy, has_folder, latest_roots, read_latest
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import TableFolder, parents_of
-from trizone.cluster.archive.records import ArchivedPeriod, Backup
+from trizone.cluster.archive.manifest import timeline_for
+from trizone.cluster.archive.records import ArchivedPeriod, Backup, RecoveryWindow
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.dynamo.errors import ApiError, unavailable, validation
@@ -61,21 +62,27 @@ class OtherRegion:
                     break
         return None
 
-    async def window(self, arn: str, name: str, time: float | None) -> tuple[Table, ArchivedPeriod | None]:
+    async def window(self, arn: str, name: str, time: float | None) -> tuple[Table, RecoveryWindow | None]:
         """A table and its restorable times, up to `time` or the present if the archive gets there in seconds."""
         table, window, wanted = None, None, min(time or float("inf"), self._context.clock.wall())
         with self._reading():
             async for _ in self._looks():
                 if not (histories := await self._histories()):
                     raise validation(f"1 validation error detected: Invalid AWS region in '{arn}'")
-                for (store, location, copy), table in self._tables_named(name, histories):
-                    period = (await TableFolder(store, copy.root, table.id).manifest()).window(table.recovery_days)
-                    window = period and ArchivedPeriod(copy.root, table.id, period, region=location)
-                if window is not None and window.period.last >= int(wanted * 1000):
+                for history, table in self._tables_named(name, histories):
+                    window = await self._window_in(history, table, time)
+                if window is not None and window.shown.last >= int(wanted * 1000):
                     break
         if table is None:
             raise ApiError("TableNotFoundException", f"Table not found: {arn}")
         return table, window
+
+    async def _window_in(self, history: _History, table: Table, time: float | None) -> RecoveryWindow | None:
+        manifest = await TableFolder(history.store, history.copy.root, table.id).manifest()
+        if (period := manifest.window(table.recovery_days)) is None:
+            return None
+        timeline = manifest.times if time is None else timeline_for(manifest, time, self._context.clock.wall())
+        return RecoveryWindow(ArchivedPeriod(history.copy.root, table.id, period, region=history.location), timeline)
 
     def _tables_named(self, name: str, histories: list[_History]) -> list[tuple[_History, Table]]:
         """At most one. Nothing in the archive tells a test copy from its original, which may be down."""

@@ -55,7 +55,8 @@ class ArchivedRecords:
         item, old = load(change.new or change.old), b"" if view == "NEW_IMAGE" else change.old
         keys = dump({name: item[name] for name in sorted(key_names)})
         # The archive rounds times up, and the end of an export's period is exclusive.
-        return ItemChange((change.time - 1) * 1000, keys, self._projected(old), self._projected(change.new))
+        time = change.time - self._source.offset - 1
+        return ItemChange(time * 1000, keys, self._projected(old), self._projected(change.new))
 
     def _keys(self, position: bytes) -> KeyRange:
         return KeyRange(position or self._selection.start or ALL_KEYS.low, self._selection.end or ALL_KEYS.high)

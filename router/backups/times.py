@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 from typing import Any, Final
 
-from msgspec.structs import replace
-
-from trizone.cluster.archive.manifest import DAY_MS, Period
-from trizone.cluster.archive.records import ArchivedPeriod
+from trizone.cluster.archive.manifest import DAY_MS
+from trizone.cluster.archive.periods import Period
+from trizone.cluster.archive.records import ArchivedPeriod, RecoveryWindow
+from trizone.cluster.archive.timeline import DoubtfulTimeError
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
@@ -22,7 +22,7 @@ ROUNDING_S: Final = 0.005
 """The archive rounds times up, so its latest may be just ahead of the clock."""
 
 
-def restore_source(table: Table, time: float | None, window: ArchivedPeriod | None) -> ArchivedPeriod:
+def restore_source(table: Table, time: float | None, window: RecoveryWindow | None) -> ArchivedPeriod:
     """The table at this time, or at the latest one of its window. Raises ApiError."""
     _check_enabled(table)
     if window is None:
@@ -30,13 +30,20 @@ def restore_source(table: Table, time: float | None, window: ArchivedPeriod | No
             "PointInTimeRecoveryUnavailableException",
             f"Point in time recovery is not available yet for table '{table.name}': the archive does not hold it",
         )
-    at = window.period.last if time is None else _milliseconds(time)
-    if (source := _within(window, at, at)) is None:
+    at = window.shown.last if time is None else _milliseconds(time)
+    try:
+        source = _within(window, None, at)
+    except DoubtfulTimeError as doubt:
+        raise ApiError(
+            "InvalidRestoreTimeException",
+            f"Table '{table.name}' cannot be restored to '{iso_time(at / 1000)}', because {doubt}: choose another time",
+        ) from None
+    if source is None:
         raise ApiError(
             "InvalidRestoreTimeException",
             f"RestoreDateTime '{iso_time(at / 1000)}' must be within EarliestRestorableDateTime "
             f"'{iso_time(earliest_shown(window))}' and LatestRestorableDateTime "
-            f"'{iso_time(window.period.last / 1000)}' for table '{table.name}'",
+            f"'{iso_time(window.shown.last / 1000)}' for table '{table.name}'",
         )
     return source
 
@@ -44,7 +51,7 @@ def restore_source(table: Table, time: float | None, window: ArchivedPeriod | No
 async def export_source(body: dict[str, Any], table: Table, context: RequestContext) -> ArchivedPeriod | None:
     """What an export reads from the archive; None if it reads the live table. Raises ApiError."""
     wanted, time, now = body.get("IncrementalExportSpecification"), body.get("ExportTime"), context.clock.wall()
-    if time is not None and not int(table.created) <= time <= now + ROUNDING_S:
+    if time is not None and not _created(table, now) <= time <= now + ROUNDING_S:
         raise _bad_export_time("Export Time is invalid")
     if wanted is not None:
         _check_period(wanted["ExportFromTime"], wanted.get("ExportToTime", now), table, context)
@@ -55,8 +62,11 @@ async def export_source(body: dict[str, Any], table: Table, context: RequestCont
         _check_enabled(table)
     source, window = None, await recovery_window(table, context)
     if window is not None:
-        last = window.period.last if time is None else _milliseconds(time)
-        source = _within(window, last if wanted is None else _milliseconds(wanted["ExportFromTime"]), last)
+        first = None if wanted is None else _milliseconds(wanted["ExportFromTime"])
+        try:
+            source = _within(window, first, None if time is None else _milliseconds(time))
+        except DoubtfulTimeError as doubt:
+            raise _bad_export_time(f"That time cannot be exported, because {doubt}: choose another time") from None
     if source is None and of_the_past:
         raise _bad_export_time("Point in Time Recovery is not available for specified export time")
     return source
@@ -65,7 +75,7 @@ async def export_source(body: dict[str, Any], table: Table, context: RequestCont
 def _check_period(first: float, last: float, table: Table, context: RequestContext) -> None:
     now = context.clock.wall()
     shortest = context.settings.incremental_export_seconds_min
-    if first < int(table.created):
+    if first < _created(table, now):
         raise _bad_export_time(
             "Incremental export period from time cannot be less than the table creation time : "
             + iso_time(table.created)
@@ -81,11 +91,31 @@ def _check_period(first: float, last: float, table: Table, context: RequestConte
         raise _bad_export_time(f"{difference} more than 24 hours")
 
 
-def _within(window: ArchivedPeriod, first: int, last: int) -> ArchivedPeriod | None:
-    """A time in the second in which the window begins stands for its beginning."""
-    if not earliest_shown(window) * 1000 <= first <= last <= window.period.last:
+def _within(window: RecoveryWindow, first: int | None, last: int | None) -> ArchivedPeriod | None:
+    """Return the source of a period, or of a moment if `first` is None. Raises DoubtfulTimeError."""
+    end = _archive_time(window, last)
+    start = end if first is None else _archive_time(window, first)
+    if start is None or end is None or start > end:
         return None
-    return replace(window, period=Period(max(first, window.period.first), max(last, window.period.first)))
+    window.timeline.check_continuous(Period(start, end))
+    return window.part(start, end)
+
+
+def _archive_time(window: RecoveryWindow, time: int | None) -> int | None:
+    """Translate a time of the window; None is its latest. Raises DoubtfulTimeError.
+
+    A time in the second in which the window begins stands for its beginning.
+    """
+    period, shown = window.source.period, window.shown
+    if time is None or time == shown.last:
+        return period.last
+    found = window.timeline.archive_time(shown.first if earliest_shown(window) * 1000 <= time < shown.first else time)
+    return found if period.first <= found <= period.last else None
+
+
+def _created(table: Table, now: float) -> int:
+    """Return the second of the table's creation. One in the future is from a wrong clock, and rules out nothing."""
+    return int(table.created) if int(table.created) <= now else 0
 
 
 def _milliseconds(time: float) -> int:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from trizone.cluster.archive.records import ArchivedPeriod
+from trizone.cluster.archive.records import RecoveryWindow
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import Table
@@ -40,16 +40,16 @@ def with_recovery(table: Table, wanted: Mapping[str, Any]) -> Table:
     return msgspec.structs.replace(table, recovery_days=0)
 
 
-async def recovery_window(table: Table, context: RequestContext) -> ArchivedPeriod | None:
+async def recovery_window(table: Table, context: RequestContext) -> RecoveryWindow | None:
     """The table's restorable times; None while the archive does not hold it. Raises ApiError."""
     if not table.recovery_days or not context.catalog.topology.enabled(Feature.ARCHIVE):
         return None
     return await context.catalog.archive.window(table.id)
 
 
-def earliest_shown(window: ArchivedPeriod) -> int:
+def earliest_shown(window: RecoveryWindow) -> int:
     """EarliestRestorableDateTime is a whole second, as on DynamoDB: some SDKs send no fractions."""
-    return window.period.first // 1000
+    return window.shown.first // 1000
 
 
 async def describe_backups(table: Table, context: RequestContext) -> dict[str, Any]:
@@ -60,7 +60,7 @@ async def describe_backups(table: Table, context: RequestContext) -> dict[str, A
     with contextlib.suppress(ApiError):
         if (window := await recovery_window(table, context)) is not None:
             recovery["EarliestRestorableDateTime"] = earliest_shown(window)
-            recovery["LatestRestorableDateTime"] = window.period.last / 1000
+            recovery["LatestRestorableDateTime"] = window.shown.last / 1000
     # DynamoDB reports ContinuousBackupsStatus as ENABLED for every table.
     shown = {"ContinuousBackupsStatus": "ENABLED", "PointInTimeRecoveryDescription": recovery}
     return {"ContinuousBackupsDescription": shown}

@@ -11,7 +11,7 @@ import msgspec
 from trizone.cluster.catalog.jobs import ENDED_JOBS_KEPT_S, ENDED_JOBS_MAX
 from trizone.cluster.objects.storage import IMPORTS
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.router.transfers.file_load import BadRow
 from trizone.router.transfers.transfer import Transfer, TransferCounts
 
@@ -88,7 +88,8 @@ class ImportLog(ErrorLog):
     async def _write(self, store: ObjectStore, key: str, lines: bytes) -> None:
         try:
             if not self._pruned:
-                await prune_import_logs(store, self._owner, self._clock.wall())
+                if may_delete_by_age(self._clock):
+                    await prune_import_logs(store, self._owner, self._clock.wall())
                 if self._owner:
                     await store.put(f"{IMPORTS}/{self._id}/owner-{self._owner}", b"")
                 self._pruned = True

@@ -46,7 +46,7 @@ def export_of(job: Job) -> Export:
     transfer = job.details(Transfer)
     request = transfer.request
     period = request.get("IncrementalExportSpecification", {})
-    latest = job.started if transfer.archived is None else transfer.archived.period.last / 1000
+    latest = job.started if transfer.archived is None else transfer.archived.calendar_time / 1000
     return Export(
         arn=transfer.arn,
         table_id=transfer.table_id,

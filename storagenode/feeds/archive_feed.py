@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import Final
 
-from trizone.cluster.archive.manifest import FOREVER
+from trizone.cluster.archive.periods import FOREVER
 from trizone.cluster.runtime.pace import LoadDetector
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.feeds.feed import Consumer, Feed

@@ -15,6 +15,7 @@ from trizone.backup.copies import (
     CatalogFile,
     checked_client,
     cluster_backups,
+    cluster_time,
     find_entry,
     latest_state,
     latest_states,
@@ -114,11 +115,11 @@ async def _create(admin: AdminConnection, store: ObjectStore, name: str, setting
     own = await admin.records.change(ROOTS, OWN, lambda stored: stored or first) or first
     await _check_free(store, own.name, name)
     rows = RelayedRows(admin, await admin.topology())
-    copy, problem = await _definitions(rows, settings)
+    copy, problem = await _definitions(rows, settings, await cluster_time(admin))
     keys, written = dict[str, str](), ""
     try:
         for table in copy.tables:
-            keys[table.name], _ = await client.create_backup(table, name, time.time(), SystemRandom())
+            keys[table.name], _ = await client.create_backup(table, name, await cluster_time(admin), SystemRandom())
         backups = await _available(admin, keys.values())
         copy = replace(copy, root=own_root(await admin.topology()), backups=backups, table_backups=keys)
         await _check_free(store, copy.root, name)  # another command may have been faster
@@ -139,14 +140,14 @@ async def _check_free(store: ObjectStore, root: str, name: str) -> None:
         raise CommandError(f"The name {name} is taken; choose another.", code=1)
 
 
-async def _definitions(rows: RelayedRows, settings: RouterSettings) -> tuple[CatalogCopy, str]:
+async def _definitions(rows: RelayedRows, settings: RouterSettings, now: float) -> tuple[CatalogCopy, str]:
     """Return the catalog with the stacks, and why those are missing if they are.
 
     Both are of one moment, so that no stack claims more than its tables have.
     """
     unlock = unlock_with(settings, SystemClock(), SystemRandom())
     for _ in range(STACK_READS_MAX):
-        copy = copy_of(rows.topology, time.time(), settings.region)
+        copy = copy_of(rows.topology, now, settings.region)
         for table in copy.tables:
             if table.key_refusal:
                 raise CommandError(f"Nothing was backed up. Table {table.name}: {table.key_refusal.message}", code=1)
@@ -187,13 +188,14 @@ async def _delete(admin: AdminConnection, store: ObjectStore, name: str, written
     is_own, copy = entry.root == own, entry.copy
     if written is not None and copy is not None and copy.time != written:
         raise CommandError(f"{name} is now the name of another backup; nothing was deleted.", code=1)
-    is_named = is_own or "/" in name or await _was_taken_over(store, entry, topology)
+    now = await cluster_time(admin)
+    is_named = is_own or "/" in name or await _was_taken_over(store, entry, topology, now)
     if not is_named and await has_folder(store, entry.root):
         raise CommandError(
             f"The backup {name} belongs to another cluster. To delete it anyway, name it {entry.full_name}.", code=1
         )
     if is_own and own and copy is not None:  # this cluster may be a copy, and the original may come back for it
-        retired = Retired(int(time.time() * 1000), entry.name)
+        retired = Retired(int(now * 1000), entry.name)
         await store.put(f"{root_prefix(own)}{RETIRED_CATALOGS}{retired}", encode_document(copy))
     listed = BACKUPS.all(topology.records)
     keys = [key for key in (copy.table_backups.values() if copy else ()) if key in listed]
@@ -202,7 +204,7 @@ async def _delete(admin: AdminConnection, store: ObjectStore, name: str, written
     return DeletedBackup(copy, is_own)
 
 
-async def _was_taken_over(store: ObjectStore, entry: CatalogFile, topology: Topology) -> bool:
+async def _was_taken_over(store: ObjectStore, entry: CatalogFile, topology: Topology, now: float) -> bool:
     """Return whether this cluster was restored from the entry's. Release 288832b only listed that one's backups.
 
     If that cluster has written its latest state since, and recently, it still runs, and this one is a drill or a copy.
@@ -210,7 +212,7 @@ async def _was_taken_over(store: ObjectStore, entry: CatalogFile, topology: Topo
     root, listed = ROOTS.get(topology.records, OWN), BACKUPS.all(topology.records).values()
     if (restored := RESTORED_FROM.get(topology.records, entry.root)) is not None:
         latest = (await latest_state(store, entry.root)).copy
-        return latest is None or latest.time <= max(restored, time.time() - RUNNING_S)
+        return latest is None or latest.time <= max(restored, now - RUNNING_S)
     return any(_lies_in(backup, entry.root) and not (root and backup.is_of(root)) for backup in listed)
 
 

@@ -85,6 +85,13 @@ async def checked_client(admin: AdminConnection, store: ObjectStore) -> ArchiveC
     return client
 
 
+async def cluster_time(admin: AdminConnection) -> float:
+    """Return the region's agreed time, or this machine's while there is none."""
+    if not (await admin.topology()).enabled(Feature.AGREED_TIME):
+        return time.time()
+    return await ArchiveClient(admin.client, admin.cluster_id).agreed_time() or time.time()
+
+
 def own_root(topology: Topology) -> str:
     """Return the name of the cluster's own folder in the archive, or "" if it has not used the archive yet."""
     return root.name if (root := ROOTS.get(topology.records, OWN)) else ""
@@ -155,8 +162,3 @@ async def _with_folder(store: ObjectStore, equal: list[CatalogFile]) -> CatalogF
 def shown_time(seconds: float) -> str:
     """Format seconds since the epoch as a time in UTC."""
     return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(seconds))
-
-
-def exact_time(milliseconds: int) -> str:
-    """Format a time of the archive to the millisecond, as --time takes it."""
-    return f"{shown_time(milliseconds // 1000).removesuffix(' UTC')}.{milliseconds % 1000:03d} UTC"

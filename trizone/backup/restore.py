@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 import uuid
 from functools import partial
 from pathlib import Path
@@ -16,7 +15,7 @@ from trizone.backup.copies import (
     POLL_INTERVAL_S,
     CatalogFile,
     checked_client,
-    exact_time,
+    cluster_time,
     find_entry,
     latest_state,
     latest_states,
@@ -36,6 +35,7 @@ from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder
 from trizone.cluster.archive.keys import KeyUnavailableError, NoKeyServiceError, Unlock, unlock_with
+from trizone.cluster.archive.periods import exact_time
 from trizone.cluster.archive.records import (
     BACKUPS,
     FALLBACKS,
@@ -47,6 +47,7 @@ from trizone.cluster.archive.records import (
     restore_job_id,
     restored_table,
 )
+from trizone.cluster.archive.timeline import JUMP_MS
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import AdminConnection
@@ -123,7 +124,8 @@ async def _restore(
     if at is not None and not entry.is_latest:
         raise CommandError(f"The backup {name} has only its own time: leave out the name or --time.")
     users = reencrypted(copy.users, settings, options.key_file, listing, without_keys=options.without_keys)
-    tables = _tables_at(copy, at, listing)
+    now = await cluster_time(admin)
+    tables = _tables_at(copy, at, now, listing)
     _check_level(topology, tables)
     stacks, unreadable = await read_stacks(store, copy, unlock)
     if copy.lacks_stacks:
@@ -138,11 +140,11 @@ async def _restore(
             f"the former cluster was in {former.region}, and this one is in {present.region}: correct the ARNs in its "
             "users' policies"
         )
-    definitions = _definitions(entry, at, topology, translation)
+    definitions = _definitions(entry, at, topology, translation, now)
     plans, earlier = [], {}
     for table in tables:
         if _is_needed(topology, definition := definitions[table.name]):
-            history = TablePast(store, copy.root, table, backups, at) if entry.is_latest else None
+            history = TablePast(store, copy.root, table, backups, at, now) if entry.is_latest else None
             key = copy.table_backups.get(table.name, "")
             choice = await (history.choose(read_data=False) if history else backup_choice(store, copy.backups[key]))
             plans.append(_Plan(definition, choice, None if at else history, insights_by_name(table)))
@@ -154,17 +156,19 @@ async def _restore(
     await add_users(admin, users, translation, {plan.definition.name for plan in plans}, listing)
     await _add_backups(admin, store, backups, own, listing)
     if copy.root not in ("", own):
-        await admin.records.change(RESTORED_FROM, copy.root, partial(_unless_stored, time.time()))
+        await admin.records.change(RESTORED_FROM, copy.root, partial(_unless_stored, now))
     for table_name, fallback in earlier.items():
         listing.add("table", table_name, "earlier", fallback)
     await _run_jobs(admin, plans, topology, listing)
     rows = RelayedRows(admin, await admin.topology())
     await _add_feeds(client, rows, copy, translation, listing)
-    await _add_stacks(rows, stacks, unreadable, translation, at, listing)
+    await _add_stacks(rows, stacks, unreadable, translation, at, now, listing)
     return RestoreResult(entry.name, len(tables), len(users), listing.entries)
 
 
-def _definitions(entry: CatalogFile, at: int | None, topology: Topology, translation: Translation) -> dict[str, Table]:
+def _definitions(
+    entry: CatalogFile, at: int | None, topology: Topology, translation: Translation, now: float
+) -> dict[str, Table]:
     """Return the tables to create by name, and note their ids and streams in the `translation`.
 
     Each run of one restore gives a table the same id, by which it recognises the work of the runs before it.
@@ -172,7 +176,7 @@ def _definitions(entry: CatalogFile, at: int | None, topology: Topology, transla
     tables, moment = entry.readable().tables, "" if at is None else f"/{at}"
     for table in tables:
         translation.ids[table.table_id] = str(uuid.uuid5(uuid.NAMESPACE_OID, f"{entry.name}/{table.table_id}{moment}"))
-    began = _begin_times(topology, translation.ids)
+    began = _begin_times(topology, translation.ids, now)
     translation.labels |= {
         (each.name, each.stream.label): label_at(began[each.table_id]) for each in tables if each.stream
     }
@@ -210,12 +214,13 @@ async def _add_stacks(
     unreadable: dict[str, str],
     translation: Translation,
     at: int | None,
+    now: float,
     listing: RestoreListing,
 ) -> None:
     if not rows.topology.enabled(Feature.STACK_BACKUPS):
         unreadable = unreadable | {each.name: _NOT_UPGRADED for each in stacks}
     elif stacks:
-        await StackRestore(rows, translation, listing).add_all(stacks, at)
+        await StackRestore(rows, translation, listing).add_all(stacks, at, now)
     for name, problem in unreadable.items():
         listing.add("stack", name, "failed", f"not restored, because {problem}")
 
@@ -274,8 +279,10 @@ async def _only_former_cluster(store: ObjectStore, own: str, location: str) -> C
     return others[0]
 
 
-def _tables_at(copy: CatalogCopy, at: int | None, listing: RestoreListing) -> list[Table]:
-    tables = [table for table in copy.tables if at is None or table.created * 1000 <= at]
+def _tables_at(copy: CatalogCopy, at: int | None, now: float, listing: RestoreListing) -> list[Table]:
+    """Return the tables that may have existed then. A creation in the future is from a wrong clock."""
+    horizon = max(min(now, copy.time) * 1000, at or 0) + JUMP_MS
+    tables = [table for table in copy.tables if at is None or not at < table.created * 1000 <= horizon]
     if copy.tables and not tables:
         raise CommandError("Every table was created after that time; nothing was restored.", code=1)
     for table in copy.tables if len(tables) < len(copy.tables) else ():
@@ -296,9 +303,9 @@ def _is_needed(topology: Topology, definition: Table) -> bool:
     return existing is None or bool(existing.loading)
 
 
-def _begin_times(topology: Topology, ids: dict[str, str]) -> dict[str, float]:
+def _begin_times(topology: Topology, ids: dict[str, str], now: float) -> dict[str, float]:
     """Return when each table's restore began or begins, by its former id. That time is also its stream's label."""
-    now, times = time.time(), {record.table.table_id: record.table.created for record in topology.tables.values()}
+    times = {record.table.table_id: record.table.created for record in topology.tables.values()}
     running = (job for job in JOBS.all(topology.records).values() if job.running and job.kind == RESTORE)
     times |= {each.table_id: each.created for each in (job.details(Restore).definition for job in running)}
     return {former: times.get(new, now) for former, new in ids.items()}
@@ -338,7 +345,7 @@ async def _add_backups(
             listing.add("backup", key, "left out", "not listed, because the archive does not hold all of it")
             continue
         if damage:
-            listing.add("backup", key, "earlier", f"listed as of {exact_time(source.period.last)}, because {damage}")
+            listing.add("backup", key, "earlier", f"listed as of {exact_time(source.calendar_time)}, because {damage}")
         new = replace(backup.moved_to(source) if damage else backup, available=True, foreign=source.root != own)
         await admin.records.change(BACKUPS, key, partial(_unless_stored, new))
 
@@ -378,11 +385,11 @@ async def _start_job(admin: AdminConnection, plan: _Plan, source: ArchivedPeriod
     """Start a table's job and return its id. The catalog keeps any damage, so a repeated restore reports it too."""
     definition, damage = plan.definition, plan.choice.problem
     if damage:
-        text = f"restored as of {exact_time(source.period.last)}, its last intact time, because {damage}"
+        text = f"restored as of {exact_time(source.calendar_time)}, its last intact time, because {damage}"
         await admin.records.change(FALLBACKS, definition.table_id, lambda _: text)
-    summary: dict[str, str | float | bool] = {"RestoreDateTime": source.period.last / 1000, "RestoreInProgress": True}
+    summary: dict[str, str | float | bool] = {"RestoreDateTime": source.calendar_time / 1000, "RestoreInProgress": True}
     restore = Restore(source, definition, summary, insights=plan.insights)
-    new = Job(RESTORE, 0, definition.name, time.time()).with_details(restore)
+    new = Job(RESTORE, 0, definition.name, await cluster_time(admin)).with_details(restore)
     job = await admin.records.change(JOBS, key := restore_job_id(definition.table_id), partial(_unless_started, new))
     if not damage and job is not None and job.started == new.started:
         await admin.records.change(FALLBACKS, definition.table_id, lambda _: None)
@@ -403,4 +410,4 @@ def _outcome(job: Job, fallback: str | None) -> tuple[State, str]:
         return "failed", job.note
     if fallback:
         return "earlier", fallback
-    return "restored", f"restored as of {exact_time(job.details(Restore).archived.period.last)}"
+    return "restored", f"restored as of {exact_time(job.details(Restore).archived.calendar_time)}"

@@ -5,14 +5,15 @@ from __future__ import annotations
 import contextlib
 from typing import Final, NamedTuple
 
-from trizone.backup.copies import exact_time
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.check import MISSING, TableCheck
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder, names_in
-from trizone.cluster.archive.manifest import FOREVER, Period
+from trizone.cluster.archive.manifest import TableManifest, timeline_for
 from trizone.cluster.archive.names import OBJECT, backup_name
+from trizone.cluster.archive.periods import FOREVER, Period, exact_time
 from trizone.cluster.archive.records import ArchivedPeriod, Backup
+from trizone.cluster.archive.timeline import DoubtfulTimeError
 from trizone.cluster.objects.store import ObjectStore
 from trizone.dynamo.table import Table
 from trizone.local.terminal import counted
@@ -66,11 +67,12 @@ async def newer_objects(store: ObjectStore, root: str, table: Table, time: int |
     stored = await names_in(store, folder.data, OBJECT)
     newest, manifest, damaged = await folder.find_manifest()
     count = sum(name > newest for name in stored)
-    if damaged or not count or not 0 < manifest.latest < (time or FOREVER):
+    latest = manifest.times.calendar_time(manifest.latest)
+    if damaged or not count or not 0 < latest < (time or FOREVER):
         return ""
     return (
         f"{table.name}: {folder.data} has {counted(count, 'object')} newer than the last manifest, so changes after "
-        f"{exact_time(manifest.latest)} may be lost. Either a manifest is missing, or the cluster was still writing"
+        f"{exact_time(latest)} may be lost. Either a manifest is missing, or the cluster was still writing"
     )
 
 
@@ -78,15 +80,21 @@ class TablePast:
     """One table in a cluster's latest state. With a `time`, damage is no reason to take an earlier moment."""
 
     def __init__(
-        self, store: ObjectStore, root: str, table: Table, backups: dict[str, Backup], time: int | None
+        self,
+        store: ObjectStore,
+        root: str,
+        table: Table,
+        backups: dict[str, Backup],
+        time: int | None,
+        now: float = 0.0,
     ) -> None:
+        """`time` is in the calendar's milliseconds. `now` lets it notice an archive that ends in the future."""
         self._folder = TableFolder(store, root, table.id)
         self._table = table
         self._time = time
-        self._limit = FOREVER if time is None else time
+        self._now = now
         sources = [each.source for each in backups.values() if each.source and each.table.table_id == table.table_id]
-        self._moments = list(map(_moment, sources))
-        self._backups = sorted((each for each in sources if each.period.last <= self._limit), key=_moment, reverse=True)
+        self._backups = sorted(sources, key=_moment, reverse=True)
 
     async def choose(self, *, read_data: bool) -> Choice:
         """Choose the last moment that the archive holds, or the last intact one."""
@@ -94,37 +102,50 @@ class TablePast:
 
     async def choose_with(self, check: TableCheck) -> Choice:
         """Do as `choose`, without reading again what this check of the table's folder knows."""
-        found, periods = await check.periods(Period(0, self._limit), last_only=True)
+        if self._time is None:
+            return await self._choose_until(check, FOREVER)
+        manifest = (await self._folder.find_manifest()).manifest
+        try:
+            limit = timeline_for(manifest, self._time / 1000, self._now).archive_time(self._time)
+        except DoubtfulTimeError as doubt:
+            return Choice(None, f"{doubt}; choose another time")
+        return await self._choose_until(check, limit)
+
+    async def _choose_until(self, check: TableCheck, limit: int) -> Choice:
+        """Choose the last moment up to an archive time."""
+        moments = list(map(_moment, self._backups))
+        found, periods = await check.periods(Period(0, limit), last_only=True)
         manifest, has_recovery = found.manifest, bool(self._table.recovery_days)
-        held = [
-            min(each.until, manifest.latest, self._limit) for each in manifest.snapshots if each.first <= self._limit
-        ]
-        wanted = max([*held, *map(_moment, self._backups)], default=0)
-        source = await self._last_intact(check, periods[-1].last if periods else 0)
+        held = [min(each.until, manifest.latest, limit) for each in manifest.snapshots if each.first <= limit]
+        wanted = max([*held, *(each for each in moments if each <= limit)], default=0)
+        source = await self._last_intact(check, manifest, periods[-1].last if periods else 0, limit)
         if has_recovery and not (found.name or found.damaged):
             check.damage[self._folder.manifests] = MISSING
-        may_hold_more = has_recovery and (found.damaged or not found.name) and manifest.latest < self._limit
+        may_hold_more = has_recovery and (found.damaged or not found.name) and manifest.latest < limit
         if source is None:
-            first = min([*self._moments, *(each.first for each in manifest.snapshots if has_recovery)], default=0)
-            too_early = f"the archive holds it only from {exact_time(first)} on" if first > self._limit else ""
+            first = min([*moments, *(each.first for each in manifest.snapshots if has_recovery)], default=0)
+            shown = exact_time(manifest.times.calendar_time(first)) if first else ""
+            too_early = f"the archive holds it only from {shown} on" if first > limit else ""
             return Choice(None, _cause(check) or too_early or NOTHING)
         if _moment(source) < wanted or may_hold_more:
-            intact = f"; its last intact time is {exact_time(_moment(source))}"
+            intact = f"; its last intact time is {exact_time(source.calendar_time)}"
             return Choice(source, _cause(check)) if self._time is None else Choice(None, _cause(check) + intact)
-        if has_recovery and _moment(source) < self._limit < manifest.latest:
+        if has_recovery and _moment(source) < limit < manifest.latest:
             return Choice(None, "its recovery window begins after that time; restore one of its backups")
         return Choice(source)
 
-    async def _last_intact(self, check: TableCheck, in_window: int) -> ArchivedPeriod | None:
+    async def _last_intact(
+        self, check: TableCheck, manifest: TableManifest, in_window: int, limit: int
+    ) -> ArchivedPeriod | None:
         for source in self._backups:
-            if _moment(source) >= in_window:
+            if in_window <= _moment(source) <= limit:
                 folder = TableFolder(self._folder.store, source.root, source.table)
                 own = check if folder.data == self._folder.data else check.of(folder)
                 with contextlib.suppress(NotArchivedError):
                     if await own.is_restorable(source):
                         return source
                 check.damage |= own.damage
-        return ArchivedPeriod.at(self._folder.root, self._folder.table, in_window) if in_window else None
+        return self._folder.moment(manifest, in_window) if in_window else None
 
 
 def _moment(source: ArchivedPeriod) -> int:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 import zlib
 from collections.abc import Mapping
 
@@ -70,14 +69,13 @@ class StackRestore:
         self._store = StackStore(rows)
         self._stacks: dict[str, Stack] = {}  # those of this cluster, by name
 
-    async def add_all(self, stacks: list[Stack], time_ms: int | None) -> None:
+    async def add_all(self, stacks: list[Stack], time_ms: int | None, now: float) -> None:
         """Add the stacks. With a time, one that is younger and has no restored table is left out."""
         await InternalRows(self._rows, "stacks", "group", STACKS).create_table(Feature.STACKS)
         self._stacks = {each.name: unpack(each.body, Stack) async for each in stack_rows(self._rows)}
         present = self._translation.present.region
         added = [
-            restored_stack(each, self._translation.apply, (place_of(each.id).region, present), time.time())
-            for each in stacks
+            restored_stack(each, self._translation.apply, (place_of(each.id).region, present), now) for each in stacks
         ]
         exports = _exports(*added, *self._stacks.values())
         for former, stack in zip(stacks, added, strict=True):

@@ -23,8 +23,8 @@ from trizone.cluster.archive.encoding import (
 )
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder
 from trizone.cluster.archive.keys import NoKeyServiceError, Unlock, unlock_with, without_keys
-from trizone.cluster.archive.manifest import FOREVER, Period
 from trizone.cluster.archive.names import root_prefix
+from trizone.cluster.archive.periods import FOREVER, Period
 from trizone.cluster.archive.records import ArchivedPeriod, Backup
 from trizone.cluster.archive.stack_copy import StackCopy, read_stack, stack_key, stacks_prefix
 from trizone.cluster.catalog.convert import update_from_wire
@@ -218,7 +218,7 @@ class ArchiveCheck:
 
     async def _backup(self, root: str, key: str, backup: Backup) -> Finding:
         restorable = _all([await self._is_restorable(backup.source)])
-        period = backup.source.period if backup.source else None
+        period = Period(backup.source.calendar_time, backup.source.calendar_time) if backup.source else None
         return Finding(root, "backup", backup.table.name, backup.name, key, period, restorable)
 
     async def _window(self, root: str, table: Table) -> Finding | None:
@@ -232,7 +232,10 @@ class ArchiveCheck:
         if not (found.name or found.damaged):
             check.damage[check.folder.manifests] = MISSING
         restorable: Restorable = "yes" if intact == [window] else "partly" if intact else "no"
-        return Finding(root, "window", table.name, "", "", window, restorable, tuple(intact))
+        shown = found.manifest.times.shown
+        return Finding(
+            root, "window", table.name, "", "", window and shown(window), restorable, tuple(map(shown, intact))
+        )
 
     async def _cluster_backup(self, entry: CatalogFile, backup_names: set[str]) -> Finding | None:
         """Check a cluster backup. Return None for a stray file: no document, and not named like a table's backup."""

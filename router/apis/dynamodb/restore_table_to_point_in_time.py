@@ -39,7 +39,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             _check_time_members(body)
             window = await recovery_window(table, context)
         source = restore_source(table, time, window)
-        return await start_restore(body, table, source, time or source.period.last / 1000, context, region=region)
+        return await start_restore(body, table, source, time or source.calendar_time / 1000, context, region=region)
 
     return Work(run)
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 
+from msgspec.structs import replace
+
 from tests.simulation.checkers.restores import table_request
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
@@ -18,13 +20,15 @@ from trizone.cluster.objects.store import StoreFullError, StoreUnavailableError
 DAY_S = 86_400
 
 
-def run(story, *, encrypted=False):
+def run(story, *, encrypted=False, **admin_settings):
     """Give the story a cluster with a table that has items."""
 
     async def whole():
         world = Histories(4, encrypted=encrypted)
         world.shape, world.store.delay_s = Shape(settings=world.shape.settings), 0
         copy = ClusterCopy(world, "only")
+        for admin in copy.cluster.auto_admins:
+            admin._settings = replace(admin._settings, **admin_settings)
         try:
             await started(copy.cluster)
             await copy.call("CreateTable", **table_request(TABLE))

@@ -12,11 +12,10 @@ import time
 from pathlib import Path
 from typing import Any, Final
 
-from trizone.backup.copies import exact_time
 from trizone.backup.verify import ArchiveTarget, Finding, Report, running_target, verify_archives
 from trizone.client import client_for, connect
 from trizone.client.target import DATA_DEFAULT, Endpoint, SettingsFiles
-from trizone.cluster.archive.manifest import Period
+from trizone.cluster.archive.periods import Period, exact_time
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.configuration import environment_values
 from trizone.cluster.settings import ARCHIVE, RouterSettings, Settings

@@ -45,6 +45,8 @@ class CatalogCopy(msgspec.Struct, frozen=True):
     """In a cluster backup, the stacks by name."""
     lacks_stacks: bool = False
     """The stacks could not be copied. A cluster backup then has none, and a latest state has earlier ones."""
+    version: tuple[int, int] = (0, 0)
+    """In a latest state, the catalog's epoch and version. Unlike `time`, they never fall."""
 
     def sources_in(self, roots: tuple[str, ...]) -> dict[str, ArchivedPeriod]:
         """By id, where its own backups are that are in the folders of those histories."""
@@ -89,7 +91,7 @@ async def read_catalog(store: ObjectStore, key: str) -> CatalogCopy:
 
 async def read_latest(store: ObjectStore, root: str) -> CatalogCopy:
     """The newer of a history's intact copies. Raises as `read_catalog` does."""
-    return max(await latest_copies(store, root), key=lambda copy: copy.time)
+    return max(await latest_copies(store, root), key=lambda copy: (copy.version, copy.time))
 
 
 async def latest_copies(store: ObjectStore, root: str) -> list[CatalogCopy]:

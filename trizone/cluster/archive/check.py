@@ -9,7 +9,8 @@ from typing import Final
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import ArchiveDamagedError, is_whole_document, verify_run
 from trizone.cluster.archive.folder import FoundManifest, TableFolder, decode_manifest, names_in
-from trizone.cluster.archive.manifest import Period, Run, RunList, TableManifest, TableSnapshot
+from trizone.cluster.archive.manifest import Run, RunList, TableManifest, TableSnapshot
+from trizone.cluster.archive.periods import Period
 from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.objects.store import NoSuchKeyError
 from trizone.dynamo.table import TableKeys
@@ -79,9 +80,9 @@ class TableCheck:
 
     async def last_intact_before(self, time: int) -> ArchivedPeriod | None:
         """The last moment that the manifest can restore, if that is earlier than `time`."""
-        _, periods = await self.periods(Period(0, time), last_only=True)
+        found, periods = await self.periods(Period(0, time), last_only=True)
         last = periods[-1].last if periods else time
-        return ArchivedPeriod.at(self.folder.root, self.folder.table, last) if last < time else None
+        return self.folder.moment(found.manifest, last) if last < time else None
 
     async def check_manifests(self) -> None:
         """Note the damage to the table's manifests, also if another one makes up for it."""

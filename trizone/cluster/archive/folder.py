@@ -13,8 +13,9 @@ from msgspec.structs import replace
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import INDEX, ArchiveDamagedError, Block, decode_document, unpack
 from trizone.cluster.archive.keys import Unlock, without_keys
-from trizone.cluster.archive.manifest import Contents, Period, Run, RunList, TableManifest, TableSnapshot
+from trizone.cluster.archive.manifest import Contents, Run, RunList, TableManifest, TableSnapshot
 from trizone.cluster.archive.names import Retired, root_prefix
+from trizone.cluster.archive.periods import Period
 from trizone.cluster.archive.records import ArchivedPeriod, BackupManifest, Fork
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, ObjectStoreError, StoreUnavailableError
@@ -90,6 +91,10 @@ class TableFolder:
             f"{root_prefix(root)}{kind}/{table}/" for kind in ("manifests", "data", "backups", "retired")
         )
         self._parents: tuple[str, ...] = ()
+
+    def moment(self, manifest: TableManifest, time: int) -> ArchivedPeriod:
+        """Return the source of the table at one of the manifest's times."""
+        return ArchivedPeriod.at(self.root, self.table, time, manifest.times.offset_at(time))
 
     async def manifest(self) -> TableManifest:
         """The newest intact manifest, or an empty one if there never was any."""

@@ -21,7 +21,8 @@ from typing import Final, NamedTuple, TypeAlias, TypeVar
 
 from trizone.cluster.archive.encoding import CHANGES, ITEMS, ArchiveDamagedError, Block, ChangeRow, ItemRow, last_key_of
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder, in_order
-from trizone.cluster.archive.manifest import Contents, Period, Run
+from trizone.cluster.archive.manifest import Contents, Run
+from trizone.cluster.archive.periods import Period
 from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.key_range import KeyRange

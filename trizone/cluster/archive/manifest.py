@@ -1,6 +1,6 @@
 """What the archive holds of one table, and which of it is still needed.
 
-Times are milliseconds since the epoch. The table "at" a time includes the changes of that time. A snapshot is read from
+Times are archive times (timeline.py). The table "at" a time includes the changes of that time. A snapshot is read from
 the live table, so it is exact only together with the changes made while it was read.
 """
 
@@ -8,32 +8,22 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
-from itertools import accumulate, takewhile
-from typing import Final, NamedTuple
+from itertools import accumulate, pairwise, takewhile
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
+from trizone.cluster.archive.periods import FOREVER, Period
+from trizone.cluster.archive.timeline import JUMP_MS, Jump, Timeline
 from trizone.dynamo.table import TableKeys
 
-FOREVER: Final = 1 << 62
 DAY_MS: Final = 86_400_000
 RUN_BYTES = 4 << 20
 """A run ends at about this size, before compression."""
 MERGED_RUNS = 16
 SNAPSHOT_AFTER_BYTES = 64 << 20
 SNAPSHOTS_PER_PERIOD: Final = 7
-
-
-class Period(NamedTuple):
-    """The times from `first` to `last`, both inclusive."""
-
-    first: int
-    last: int
-
-    def overlaps(self, first: int, last: int) -> bool:
-        """Whether it shares a time with this period."""
-        return max(self.first, first) <= min(self.last, last)
 
 
 class Run(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -134,6 +124,13 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     """The objects with lower names are from before `keys`. Empty once the folder has none of them."""
     name: str = ""
     """Its object's name. Empty in memory."""
+    timeline: Timeline | None = None
+    """None if nobody has watched the calendar for jumps, as up to release 0.4.0."""
+
+    @property
+    def times(self) -> Timeline:
+        """The translation of its times to the calendar's."""
+        return self.timeline or Timeline()
 
     @property
     def lists(self) -> tuple[RunList, ...]:
@@ -182,7 +179,44 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
         """The times that point-in-time recovery offers."""
         if not (days and self.recovery_since and self.is_current):
             return None
-        return Period(max(self.recovery_since, self.through - days * DAY_MS), self.through)
+        return Period(max(self.recovery_since, self.time_before(days * DAY_MS)), self.through)
+
+    def time_before(self, age: int) -> int:
+        """Return the time that has this age at `through`. A jump of the calendar that was corrected adds no age."""
+        by_calendar = self.times.first_reliable(0, self.times.calendar_time(self.through) - age)
+        return min(self.through - age, by_calendar)
+
+
+def timeline_at(manifest: TableManifest, calendar_time: int) -> Timeline:
+    """Return the manifest's timeline as continued by somebody who first reads the calendar now."""
+    timeline, clock = manifest.times, manifest.clock
+    size = calendar_time + timeline.offset - clock - 1
+    if not clock or abs(size) <= JUMP_MS:
+        return timeline
+    if size < 0 and manifest.timeline is None:
+        began = _last_time_before_jump(manifest, calendar_time)
+        timeline = timeline.with_jump(Jump(began, clock, -size, is_measured=True))
+    return timeline.with_jump(Jump(clock, clock + 1 + max(0, size), size, is_measured=False))
+
+
+def timeline_for(manifest: TableManifest, wanted_s: float, now_s: float) -> Timeline:
+    """Return the timeline with which another cluster, whose calendar shows `now_s`, looks up a time.
+
+    The manifest's own cluster may have ended before it saw its clocks corrected. Who asks for a time in the future
+    means that cluster's calendar.
+    """
+    now = int(now_s * 1000)
+    is_ahead = manifest.times.calendar_time(manifest.clock) > now
+    return timeline_at(manifest, now) if is_ahead and wanted_s <= now_s else manifest.times
+
+
+def _last_time_before_jump(manifest: TableManifest, calendar_time: int) -> int:
+    """Find an unrecorded jump into the future by the gap that it has left in the manifest's times. 0: there is none."""
+    parts: list[Run | RunList] = [*manifest.lists, *manifest.runs]
+    times = sorted({0, manifest.clock, *(time for part in parts for time in (part.first, part.last))})
+    size = manifest.clock - calendar_time
+    gaps = (first for first, last in pairwise(times) if first <= calendar_time and last - first >= size - JUMP_MS / 2)
+    return max(gaps, default=0)
 
 
 def with_snapshot(manifest: TableManifest, snapshot: TableSnapshot) -> TableManifest:

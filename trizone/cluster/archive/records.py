@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
-from trizone.cluster.archive.manifest import Contents, Period
+from trizone.cluster.archive.manifest import Contents
 from trizone.cluster.archive.names import claim_of, step_of
+from trizone.cluster.archive.periods import Period
+from trizone.cluster.archive.timeline import Timeline
 from trizone.cluster.catalog.records import RecordKind
 from trizone.dynamo.definition.field_rules import Scope, values_in
 from trizone.dynamo.table import Index, Insights, Table, Throughput
@@ -61,11 +63,34 @@ class ArchivedPeriod(msgspec.Struct, frozen=True, omit_defaults=True):
     """The name of a backup's own manifest. Empty: the table's manifest has the period."""
     region: str = ""
     """Set if it is in the archive of another region."""
+    offset: int = 0
+    """How far the end of `period`, which is in archive times, is ahead of the calendar."""
 
     @classmethod
-    def at(cls, root: str, table: int, time: int) -> ArchivedPeriod:
+    def at(cls, root: str, table: int, time: int, offset: int = 0) -> ArchivedPeriod:
         """One moment."""
-        return cls(root, table, Period(time, time))
+        return cls(root, table, Period(time, time), offset=offset)
+
+    @property
+    def calendar_time(self) -> int:
+        """The end of the period as users see it, in milliseconds."""
+        return self.period.last - self.offset
+
+
+class RecoveryWindow(NamedTuple):
+    """A table's restorable archive times, and their translation to the calendar."""
+
+    source: ArchivedPeriod
+    timeline: Timeline
+
+    @property
+    def shown(self) -> Period:
+        """Its earliest and latest time in the calendar."""
+        return self.timeline.shown(self.source.period)
+
+    def part(self, first: int, last: int) -> ArchivedPeriod:
+        """Return the source of the period between these archive times."""
+        return replace(self.source, period=Period(first, last), offset=self.timeline.offset_at(last))
 
 
 class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -88,6 +113,8 @@ class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
     """A cluster restore has listed it here. It stays in the other cluster's folder."""
     locked_s: float = 0.0
     """For the system backup of a locked table, the time from its last archived moment to its deletion."""
+    undated: bool = False
+    """A system backup was made without an agreed time. Its 35 days begin once there is one."""
 
     @property
     def lost_s(self) -> float:
@@ -96,7 +123,7 @@ class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def moved_to(self, source: ArchivedPeriod) -> Backup:
         """An unfinished system backup at an earlier moment."""
-        return replace(self, source=source, created=source.period.last / 1000, exact=False)
+        return replace(self, source=source, created=source.calendar_time / 1000, exact=False)
 
     def is_of(self, root: ArchiveRoot) -> bool:
         """Whether this history has made it, or inherits it."""

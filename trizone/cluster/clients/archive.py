@@ -7,8 +7,11 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from trizone.cluster.archive.manifest import Period
-from trizone.cluster.archive.records import BACKUPS, ArchivedPeriod, Backup, backup_id, recorded_table
+import msgspec
+
+from trizone.cluster.archive.periods import Period
+from trizone.cluster.archive.records import BACKUPS, ArchivedPeriod, Backup, RecoveryWindow, backup_id, recorded_table
+from trizone.cluster.archive.timeline import Timeline
 from trizone.cluster.clients.admin import AdminClient, NoLeaderError, raise_for_error
 from trizone.cluster.clients.records import RecordClient
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
@@ -33,12 +36,17 @@ class ArchiveClient:
         self._cluster_id = cluster_id
         self._records = RecordClient(admin, cluster_id)
 
-    async def window(self, table: int) -> ArchivedPeriod | None:
+    async def window(self, table: int) -> RecoveryWindow | None:
         """The table's restorable times, up to now if the archive can catch up within seconds. Raises ApiError."""
         reply = await self._call(admin_pb2.ArchiveRequest(table=table))
-        return (
-            ArchivedPeriod(reply.root, table, Period(reply.earliest_ms, reply.latest_ms)) if reply.latest_ms else None
-        )
+        if not reply.latest_ms:
+            return None
+        source = ArchivedPeriod(reply.root, table, Period(reply.earliest_ms, reply.latest_ms))
+        return RecoveryWindow(source, msgspec.json.decode(reply.timeline or b"{}", type=Timeline))
+
+    async def agreed_time(self) -> float | None:
+        """Return the region's time, if auto-admin knows it. Raises ApiError."""
+        return (await self._call(admin_pb2.ArchiveRequest())).agreed_time or None
 
     async def create_backup(self, table: Table, name: str, now: float, random: RandomSource) -> tuple[str, Backup]:
         """Start a backup of a moment within this call, and return its id and record. Raises ApiError."""

@@ -57,6 +57,11 @@ def may_delete_by_age(clock: Clock) -> bool:
     return clock.trust() is Trust.AGREED
 
 
+def knows_time(clock: Clock) -> bool:
+    """Return whether the time comes from an agreement, so that ages may later be counted from it."""
+    return clock.trust() >= Trust.HELD
+
+
 class SoleClock(ABC):
     """The base of a clock that is compared with no other, and so is always trusted."""
 

@@ -278,7 +278,7 @@ class ArchiveRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., table: _Optional[int] = ..., probe: _Optional[str] = ..., process: _Optional[str] = ...) -> None: ...
 
 class ArchiveReply(_message.Message):
-    __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem")
+    __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem", "timeline", "agreed_time")
     ROOT_FIELD_NUMBER: _ClassVar[int]
     EARLIEST_MS_FIELD_NUMBER: _ClassVar[int]
     LATEST_MS_FIELD_NUMBER: _ClassVar[int]
@@ -288,6 +288,8 @@ class ArchiveReply(_message.Message):
     LEADER_FIELD_NUMBER: _ClassVar[int]
     IN_DOUBT_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    TIMELINE_FIELD_NUMBER: _ClassVar[int]
+    AGREED_TIME_FIELD_NUMBER: _ClassVar[int]
     root: str
     earliest_ms: int
     latest_ms: int
@@ -297,7 +299,9 @@ class ArchiveReply(_message.Message):
     leader: str
     in_doubt: bool
     problem: str
-    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ..., problem: _Optional[str] = ...) -> None: ...
+    timeline: bytes
+    agreed_time: float
+    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ..., problem: _Optional[str] = ..., timeline: _Optional[bytes] = ..., agreed_time: _Optional[float] = ...) -> None: ...
 
 class RowsRequest(_message.Message):
     __slots__ = ("cluster_id", "key", "request")

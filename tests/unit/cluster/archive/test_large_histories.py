@@ -14,7 +14,8 @@ from trizone.autoadmin.archive.snapshot import ROUNDS, SnapshotCopy
 from trizone.cluster.archive import history
 from trizone.cluster.archive.encoding import ArchiveDamagedError, RunBuilder
 from trizone.cluster.archive.folder import TableFolder
-from trizone.cluster.archive.manifest import Contents, Period, TableManifest
+from trizone.cluster.archive.manifest import Contents, TableManifest
+from trizone.cluster.archive.periods import Period
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire.storage_pb2 import ArchiveRows, StatisticsReply
 from trizone.dynamo import codec

@@ -1,0 +1,92 @@
+"""Gives one table its archive times, and records in its `Timeline` what the calendar does meanwhile."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from msgspec.structs import replace
+
+from trizone.cluster.archive.encoding import ChangeRow
+from trizone.cluster.archive.manifest import TableManifest, timeline_at
+from trizone.cluster.archive.periods import Period
+from trizone.cluster.archive.timeline import JUMP_MS, Jump
+from trizone.cluster.runtime.clock import Clock, knows_time
+from trizone.cluster.timekeeping.agreement import TOLERANCE_S
+
+TOLERANCE_MS: Final = int(TOLERANCE_S * 1000)
+
+
+class TableClock:
+    """Lasts for one term of leadership. `time` is the highest archive time so far, and callers may raise it.
+
+    `timeline` stays None until `may_record`, because an older release would drop it from the manifest.
+    """
+
+    def __init__(self, clock: Clock, saved: Callable[[], TableManifest], may_record: Callable[[], bool]) -> None:
+        self._clock = clock
+        self._saved = saved
+        self._may_record = may_record
+        self._origin: int | None = None  # the calendar at boot time 0, as of the last reading
+        self.time = saved().clock
+        self.timeline = saved().timeline
+
+    @property
+    def offset(self) -> int:
+        """How far archive times are ahead of the calendar."""
+        return self.timeline.offset if self.timeline else 0
+
+    def now(self) -> int:
+        """Return the archive time. It stands still after a small step back, and while the time is only guessed."""
+        wall = int(self._clock.wall() * 1000)
+        if not knows_time(self._clock):
+            self._stop(wall)
+            return self.time
+        if self.timeline is not None or self._may_record():
+            self._observe(wall)
+        self.time = max(self.time, wall + self.offset)
+        return self.time
+
+    def translated(self, rows: list[ChangeRow], through: int) -> list[ChangeRow]:
+        """Return a partition's changes since `through` with archive times. One that cannot be right leaves a doubt."""
+        if not rows or self.timeline is None:
+            return rows
+        if offset := self.offset:
+            rows = [(key, stamp + offset, before, after) for key, stamp, before, after in rows]
+        spans_jump = self.timeline.offset_at(through) != offset  # a stamp may then be from either side of it
+        if spans_jump or not all(through - JUMP_MS <= row[1] <= self.time + TOLERANCE_MS for row in rows):
+            self._doubt(through, self.time + 1)
+        return rows
+
+    def _stop(self, guess: int) -> None:
+        saved = self._saved()
+        self._origin = None
+        if not saved.clock:
+            self.time = max(self.time, guess)
+        if not (timeline := self.timeline or saved.times).stopped_at:
+            self.timeline = replace(timeline, stopped_at=saved.through or self.time)
+
+    def _observe(self, wall: int) -> None:
+        """Compare the calendar with the boot clock, and with the times that are already assigned."""
+        saved = self._saved()
+        origin = wall - int(self._clock.boottime() * 1000)
+        step = None if self._origin is None else origin - self._origin
+        self._origin = origin
+        offset = self.offset
+        if self.timeline is None or step is None:
+            clock = self.time if saved.clock else 0
+            self.timeline = timeline_at(replace(saved, clock=clock, timeline=self.timeline), wall)
+        elif step > JUMP_MS:
+            self.timeline = self.timeline.with_jump(Jump(self.time, wall + offset, step, is_measured=True))
+        elif (size := min(step, wall + offset - self.time - 1)) < -JUMP_MS:
+            self.timeline = self.timeline.with_jump(Jump(self.time, wall + offset - size, size, is_measured=True))
+        now = wall + self.offset
+        if now < self.time - TOLERANCE_MS and (step is None or step < -TOLERANCE_MS):
+            self._doubt(now, self.time + 1)  # the calendar shows these times twice
+        if stopped_at := self.timeline.stopped_at:
+            self.timeline = replace(self.timeline, stopped_at=0)
+            self._doubt(stopped_at, max(now, self.time))
+
+    def _doubt(self, after: int, before: int) -> None:
+        if self.timeline is not None:
+            self.timeline = self.timeline.with_undated(Period(after, before))

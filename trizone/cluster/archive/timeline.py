@@ -1,0 +1,159 @@
+"""Translates between the calendar and a table's archive times, and knows which times are in doubt. Pure.
+
+Archive times order a table's changes, so they never fall. They equal the calendar's milliseconds until that is set
+back, and are ahead of it by an *offset* from then on. No stored time is ever rewritten.
+
+A jump ahead alone means that time has passed. A jump back proves that the calendar was wrong, before it or after it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from trizone.cluster.archive.periods import FOREVER, Period, exact_time
+
+JUMP_MS: Final = 30_000
+"""Smaller steps count as the inaccuracy of clocks: the agreed time can move between zones that are 15 s off."""
+JUMPS_MAX: Final = 32
+UNDATED_MAX: Final = 32
+
+
+class DoubtfulTimeError(Exception):
+    """A wrong clock has left it unknown what the table held at a time. The text names the period."""
+
+    def __init__(self, after: int, before: int) -> None:
+        ends = [f"after {exact_time(after)}"] if after > 0 else []
+        ends += [f"before {exact_time(before)}"] if before < FOREVER else []
+        super().__init__(f"the cluster's clocks were unreliable {' and '.join(ends) or 'so far'}")
+
+
+class Jump(NamedTuple):
+    """Between the archive times `first` and `last`, the calendar has jumped by `size`, which is negative if back."""
+
+    first: int
+    last: int
+    size: int
+    is_measured: bool
+    """If not, no archiver was watching, and `size` includes the time that has really passed."""
+
+
+class Timeline(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What the archiver has seen of the calendar. Its fields are archive times. A doubt excludes its period's ends."""
+
+    offset: int = 0
+    """How far archive times are ahead of the calendar since the last jump."""
+    jumps: tuple[Jump, ...] = ()
+    undated: tuple[Period, ...] = ()
+    """The periods whose changes have no exact times."""
+    known_since: int = 0
+    """Earlier times are in doubt, because their jumps are forgotten."""
+    stopped_at: int = 0
+    """Set while archive time stands still, because the region knows no agreed time."""
+
+    def with_jump(self, jump: Jump) -> Timeline:
+        """Add a jump, and forget the oldest if there are too many."""
+        jumps = (*self.jumps, jump)
+        known_since = self.known_since
+        if len(jumps) > JUMPS_MAX:
+            known_since = max([known_since, *(each.last for each in _misdated(jumps) if each.first <= jumps[0].first)])
+            jumps = tuple(each for each in jumps[1:] if each.last > known_since)
+        return replace(self, offset=self.offset - min(0, jump.size), jumps=jumps, known_since=known_since)
+
+    def with_undated(self, period: Period) -> Timeline:
+        """Add a period without exact times, and forget the shortest earlier one if there are too many."""
+        apart = [each for each in self.undated if each.last <= period.first or period.last <= each.first]
+        joined = [period, *(each for each in self.undated if each not in apart)]
+        if len(apart) >= UNDATED_MAX:
+            apart.remove(min(apart, key=lambda each: each.last - each.first))
+        whole = Period(min(each.first for each in joined), max(each.last for each in joined))
+        return replace(self, undated=tuple(sorted([*apart, whole])))
+
+    def offset_at(self, time: int) -> int:
+        """Return how far this archive time is ahead of what the calendar showed."""
+        return self.offset + sum(jump.size for jump in self.jumps if jump.size < 0 and time < jump.last)
+
+    def calendar_time(self, time: int) -> int:
+        """Return what the calendar showed at this archive time."""
+        return time - self.offset_at(time)
+
+    def shown(self, period: Period) -> Period:
+        """Return a period of archive times in the calendar, without a doubtful beginning."""
+        last = self.calendar_time(period.last)
+        return Period(min(self.calendar_time(self.first_reliable(period.first)), last), last)
+
+    def archive_time(self, calendar_time: int) -> int:
+        """Return the archive time that restores a time of the calendar. Raises DoubtfulTimeError."""
+        before = FOREVER
+        for first, last in reversed(list(self._reliable())):
+            offset = self.offset_at(first)
+            if calendar_time + offset > last:
+                raise DoubtfulTimeError(last - offset, before)
+            if calendar_time + offset >= first or not first:
+                return calendar_time + offset
+            before = first - offset
+        raise DoubtfulTimeError(0, before)
+
+    def check_continuous(self, period: Period) -> None:
+        """Raise DoubtfulTimeError if the calendar was set back between these archive times."""
+        for jump in self.jumps:
+            if jump.size < 0 and period.first < jump.last <= period.last:
+                after = max((each.last for each in self._reliable() if each.last < jump.last), default=0)
+                raise DoubtfulTimeError(self.calendar_time(after), self.calendar_time(self.first_reliable(jump.last)))
+
+    def first_reliable(self, time: int, calendar_time: int = 0) -> int:
+        """Return the first archive time that is not in doubt, and not before either time. Without one, `time`."""
+        for first, last in self._reliable():
+            if (found := max(first, time, calendar_time + self.offset_at(first))) <= last:
+                return found
+        return time
+
+    def _reliable(self) -> Iterator[Period]:
+        """Yield the periods between the doubts, in order. Each has one offset."""
+        doubts = [*_misdated(self.jumps), *self.undated]
+        if self.stopped_at:
+            doubts.append(Period(self.stopped_at, FOREVER))
+        first = self.known_since
+        for doubt in sorted(doubts):
+            if first <= doubt.first > 0:
+                yield Period(first, doubt.first)
+            first = max(first, doubt.last)
+        if first < FOREVER:
+            yield Period(first, FOREVER)
+
+
+def _misdated(jumps: Sequence[Jump]) -> Iterator[Period]:
+    """Yield the periods in which the calendar may have been wrong. A jump that undoes another is its correction."""
+    unpaired: list[Jump] = []
+    for jump in jumps:
+        if undone := [each for each in unpaired if abs(each.size + jump.size) <= JUMP_MS]:
+            error = max(undone, key=lambda each: (each.is_measured, each.first))
+            unpaired.remove(error)
+            yield Period(error.first, jump.last)
+        else:
+            unpaired.append(jump)
+    ahead = [jump for jump in unpaired if jump.size > 0]
+    yield from (_around(jump, ahead) for jump in unpaired if jump.size < 0)
+
+
+def _around(back: Jump, ahead: Sequence[Jump]) -> Period:
+    """Return the doubt that a jump back leaves if no jump `ahead` has just its size, as after a restart.
+
+    It may correct an earlier jump, or a later one may correct it, so the doubt covers both. Without either, the
+    calendar may have been ahead from the start.
+    """
+    large = [jump for jump in ahead if jump.size + back.size >= -JUMP_MS]
+    causes = [jump for jump in large if jump.first < back.first]
+    corrections = [jump for jump in large if jump not in causes]
+    if measured := [jump for jump in causes if jump.is_measured]:
+        causes = measured
+        corrections = [jump for jump in corrections if jump.is_measured]
+    partial = [jump for jump in ahead if jump.is_measured and jump.first > back.first]
+    last = corrections[0].last if corrections else max(jump.last for jump in (back, *partial))
+    if causes:
+        return Period(causes[0].first, last)
+    is_undone = bool(corrections) and corrections[0].size <= -2 * back.size  # the rest is the time of the restarts
+    return Period(back.first if is_undone else 0, last)
