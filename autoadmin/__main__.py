@@ -13,6 +13,7 @@ from trizone.autoadmin.launcher_client import LauncherClient
 from trizone.autoadmin.metrics import AutoAdminMetrics
 from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.clients.roll_call import report_failure
+from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.monitoring.clock_metrics import ClockMetrics
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
@@ -55,6 +56,7 @@ async def _serve_from(
     service = AutoAdmin(settings, store, transport, executor, clock)
     launcher = LauncherClient(settings.cluster_id)
     faults = FaultController(settings.cluster_id, clock, launcher.supervise)
+    agent = FaultAgent(settings, transport)
     registry = process_registry()
     status = StatusServer(registry, lambda: service.leader_known, service.waiting_for)
     try:
@@ -63,8 +65,10 @@ async def _serve_from(
         registry.register(ClockMetrics(settings.region, service.time_keeper.state))
         await status.start(settings.metrics_listen)
         _log.info("auto-admin serves at %s", service.address, extra={"metrics": status.address})
+        await agent.start(service.time_keeper)
         await until_stopped(stop, service.run())
     finally:
+        await agent.stop()
         await status.stop()
         await service.stop()
         await faults.close()

@@ -24,12 +24,14 @@ import msgspec
 
 from trizone.cluster.faults import messages
 from trizone.cluster.faults.messages import TRANSITIONS_MAX, FaultState, NodeLocation, StoppedNodes, Transition
-from trizone.cluster.faults.model import KINDS, LINK_KINDS, REQUEST_KINDS, Fault, FaultError, FaultStatus
+from trizone.cluster.faults.model import KINDS, LINK_KINDS, REQUEST_KINDS, Fault, FaultError, FaultStatus, check_known
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Handlers, Stream
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.security.access import REPLICATOR, ROUTER
+from trizone.cluster.timekeeping.keeper import CALL_TIMEOUT_S as TIME_CALL_TIMEOUT_S
+from trizone.cluster.timekeeping.reporting import is_called
 
 ACTIVE_MAX: Final = 100
 ENDED_MAX: Final = 1_000
@@ -66,9 +68,10 @@ class _TransitionEntry:
 
 @dataclass(slots=True, eq=False)
 class _AgentSession:
-    """The open stream of one process. `name` is a storage node's name, or else the process's role."""
+    """The open stream of one process. `name` and `process` are those of its `AgentHello`."""
 
     name: str
+    process: str
     sender: Sender
     acknowledged: int = -1
     """The version of the last `FaultState` that the process has put into effect."""
@@ -98,6 +101,8 @@ class FaultController:
         self._state = FaultState()  # as last published
         self._stopped = StoppedNodes()  # as the supervisor last confirmed
         self._supervising = asyncio.Lock()
+        self._shifted_zone = ""  # the last one in which a storage node got a wrong clock
+        self._shifting = asyncio.Lock()
         self._sessions: set[_AgentSession] = set()
         self._sessions_changed = asyncio.Event()
         self._tasks = Tasks()
@@ -162,7 +167,8 @@ class FaultController:
                 return []
             case messages.AddFault(fault, nodes):
                 self._nodes = nodes
-                return [await self._add(fault)]
+                add = self._add_wrong_clock if fault.kind == "wrong-clock" else self._add
+                return [await add(fault)]
             case messages.ListFaults(id_):
                 return self._select(id_)
             case messages.ClearFaults(id_):
@@ -212,6 +218,51 @@ class FaultController:
             entry.ends_at = self._clock.boottime() + fault.seconds
             entry.timer = asyncio.get_running_loop().call_later(fault.seconds, self._expire, entry.id)
         return entry
+
+    async def _add_wrong_clock(self, fault: Fault) -> _FaultEntry:
+        """Add the fault under its process's full name, unless two zones would then be wrong. Raises FaultError."""
+        process = await self._find_process(str(fault.process))
+        async with self._shifting:
+            zone = next((node.zone for node in self._nodes.values() if node.name == process), "")
+            if zone and self._shifted_zone not in ("", zone):
+                await self._await_right_clocks(self._shifted_zone)
+            self._shifted_zone = zone or self._shifted_zone
+            return await self._add(msgspec.structs.replace(fault, process=process))
+
+    async def _find_process(self, wanted: str) -> str:
+        """Return the full name of the one process with this name or address. Raises FaultError."""
+        if node := self._nodes.get(wanted):
+            return node.name
+
+        def known() -> set[str]:
+            connected = {each.process for each in self._sessions if each.process}
+            return connected | {each.name for each in self._nodes.values()}
+
+        def matches() -> list[str]:
+            return sorted(process for process in known() if is_called(process, wanted))
+
+        await self._wait_until(lambda: bool(matches()), CONNECT_TIMEOUT_S)
+        if not (found := matches()):
+            check_known("process", wanted, known())
+        if len(found) > 1:
+            raise FaultError(f"Several processes are called {wanted!r}; give the address of one: {', '.join(found)}.")
+        return found[0]
+
+    async def _await_right_clocks(self, zone: str) -> None:
+        """Wait until no process can count a shifted clock of this zone any more. Raises FaultError if one may stay."""
+        names = {node.name for node in self._nodes.values() if node.zone == zone}
+        for entry in self._active.values():
+            if entry.fault.process in names:
+                raise FaultError(
+                    f"Clear fault {entry.id} in {zone} first: wrong clocks in two zones would become the region's "
+                    "time, and delete data."
+                )
+        version = self._state.version + 1
+        await self._publish()
+        hanging = self._stopped.frozen | {each.name for each in self._sessions if each.acknowledged < version}
+        if doubtful := names & hanging:
+            raise FaultError(f"The node {min(doubtful)} hangs, and its clock may still be wrong; let it run first.")
+        await asyncio.sleep(TIME_CALL_TIMEOUT_S)  # a comparison under way may have read the shifted clock
 
     async def _await_agents(self, fault: Fault) -> None:
         """Give the processes that must enforce this fault time to connect, in case they have just started.
@@ -352,7 +403,7 @@ class FaultController:
             return [] if before is sent else [msgspec.json.encode(sent)]
 
         with closing(Sender(stream, unsent, stream.close)) as sender:
-            session = _AgentSession(hello.name, sender)
+            session = _AgentSession(hello.name, hello.process, sender)
             self._sessions.add(session)
             sender.wake()
             try:

@@ -257,7 +257,7 @@ class Router:
             self._record.advertised = next((advertised(at) or at for at in addresses if not _is_loopback(at)), "")
             self.time_keeper.rename(process_name(self._settings.name, self._record.advertised or self.address))
             await self.join()
-            await self._fault_agent.start(self.faults.apply)
+            await self._fault_agent.start(self.time_keeper, self.faults.apply)
             self.jobs.start()
             self.triggers.start()
             self._start_watches(shared=shared)

@@ -108,7 +108,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
             node.tasks.essential(identity.watch_identity(disk, data))
             disk.before_creating = lambda: _exit_if_emptied(disk, settings, security)
         running = asyncio.ensure_future(node.run())
-        await faults.start(NodeFaults(node).apply)
+        await faults.start(node.time_keeper, NodeFaults(node).apply)
         stopper = asyncio.ensure_future(stop.wait())
         await asyncio.wait((running, stopper), return_when=asyncio.FIRST_COMPLETED)
         stopper.cancel()

@@ -438,6 +438,19 @@ class Faults:
         """
         return self.add("disk-full", node=node, seconds=seconds)
 
+    def wrong_clock(self, process: str, offset: float, *, seconds: float | None = None) -> FaultHandle:
+        """Shift the clock of one process. The cluster keeps the right time, and its status names the process.
+
+        Args:
+            process: The name or address of a storage node, router, auto-admin or replicator.
+            offset: The seconds by which the clock is ahead, or behind if negative, up to a billion.
+            seconds: End the fault after this time. By default it lasts until it is cleared.
+
+        Raises:
+            FaultError: An argument is wrong, another zone has this fault, or the cluster cannot set it.
+        """
+        return self.add("wrong-clock", process=process, offset=offset, seconds=seconds)
+
     def lose_region(self, *, seconds: float | None = None) -> FaultHandle:
         """Close clients' connections without a reply, and stop replication to and from the region.
 

@@ -300,7 +300,7 @@ class Cluster:
         """Move the time of all regions forward until `reset`, and return it in seconds since the epoch.
 
         Items, stream records and tokens have expired when it returns. Raises ValueError for a wrong number, and
-        TimeoutError while a partition has no leader.
+        TimeoutError while a partition has no leader or no two zones agree on the time.
         """
         self._command(lambda: advance_clock(self._clock, self._all_services, seconds))
         return self._clock.wall()

@@ -20,6 +20,7 @@ _FEATURES = {  # by kind or option
     **dict.fromkeys(("region-latency", "write-conflict"), Feature.STRONG_REGIONS),
     **dict.fromkeys((*PAGE_KINDS, "attempts"), Feature.PAGE_FAULTS),
     "slow-table": Feature.TABLE_TRANSITIONS,
+    "wrong-clock": Feature.AGREED_TIME,
 }
 
 

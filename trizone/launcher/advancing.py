@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
-from trizone.cluster.runtime.clock import AdvancingClock
+from trizone.cluster.runtime.clock import AdvancingClock, may_delete_by_age
 from trizone.launcher.services import PAUSE_S, Services
 from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -22,7 +22,7 @@ OTHERS_SECONDS: Final = 3.0
 async def advance_clock(clock: AdvancingClock, regions: Sequence[Services], seconds: float) -> None:
     """Return once expired items are deleted and streams are trimmed.
 
-    Raises ValueError for a wrong number, and TimeoutError while a partition has no leader.
+    Raises ValueError for a wrong number, and TimeoutError while a partition has no leader or the zones disagree.
     """
     if type(seconds) not in (int, float) or not 0 <= seconds <= ADVANCE_SECONDS_MAX - clock.offset:
         raise ValueError("The clock advances by a number of seconds, only forward, and by at most 50 years in all.")
@@ -40,6 +40,16 @@ async def advance_clock(clock: AdvancingClock, regions: Sequence[Services], seco
         for node in services.running_nodes:
             await node.feeds.rollover.check_all()
     await _settled(regions, outcome)
+
+
+async def _await_agreed_time(nodes: Sequence[StorageNode], outcome: str) -> None:
+    """Wait until these nodes may delete by age, which a wrong clock prevents while another zone is down."""
+    now = asyncio.get_running_loop().time
+    deadline = now() + LEADER_SECONDS
+    while not all(may_delete_by_age(node.clock) for node in nodes):
+        if now() > deadline:
+            raise TimeoutError(f"No two zones agree on the time, so {outcome}.")
+        await asyncio.sleep(PAUSE_S)
 
 
 async def _settled(
@@ -65,6 +75,7 @@ async def _settled(
                             others_deadline = now() + others_seconds
                             break
                         await asyncio.sleep(PAUSE_S)
+    await _await_agreed_time([node for node, _ in leaders], outcome)
     return [(node, hosted) for node, hosted in leaders if not hosted.dropped]
 
 

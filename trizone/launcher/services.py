@@ -272,6 +272,9 @@ class Services:
         members.append(make(lazy_partitions=self._is_lazy))
         stack.push_async_callback(lambda: members[index].stop())
         await members[index].start(self.faults.handlers)
+        faults = FaultAgent(settings, transport)
+        stack.push_async_callback(faults.stop)
+        await faults.start(members[index].time_keeper)  # a restarted member keeps the name and the clock
 
         async def restart_if_it_fails() -> None:
             while True:
@@ -327,7 +330,7 @@ class Services:
         self._tasks.restarting("storage_node", partial(self._restart_if_it_fails, settings.name, running))
         stack.push_async_callback(_kill, node, running, self._network.server(node.address), seams)
         stack.push_async_callback(faults.stop)
-        await faults.start(NodeFaults(node).apply)
+        await faults.start(node.time_keeper, NodeFaults(node).apply)
         return node
 
     async def _start_router(self, stack: AsyncExitStack, overrides: Mapping[str, Any]) -> Router:
@@ -376,8 +379,8 @@ class Services:
         )
         faults = FaultAgent(settings, self._transport(stack))
         stack.push_async_callback(faults.stop)
-        await faults.start()
         replicator = Replicator(settings, faults.transport, AgreedClock(self._clock), self._random)
+        await faults.start(replicator.time_keeper)
         stack.push_async_callback(replicator.stop)
         await replicator.start()
         return replicator

@@ -33,7 +33,7 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
     registry = process_registry()
     status = StatusServer(registry, lambda: replicator.ready)
     try:
-        await faults.start()
+        await faults.start(replicator.time_keeper)
         await replicator.start()
         registry.register(ReplicatorMetrics(replicator))
         registry.register(ClockMetrics(settings.region, replicator.time_keeper.state))

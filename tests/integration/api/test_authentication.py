@@ -22,6 +22,7 @@ from botocore.exceptions import ClientError
 
 from tests.support.launching import Up, called, eventually, finished, pids_of, running
 from tests.support.signing import signed
+from trizone.faults import Faults
 
 pytestmark = pytest.mark.extended
 
@@ -187,6 +188,14 @@ def test_keys_are_disabled_and_sessions_end(site: Site, root: dict[str, str]) ->
     assert error_of(site.client(stripped).list_tables) == "UnrecognizedClientException"
     site.user("key", "disable", "temp", key["access_key"])
     eventually(lambda: error_of(site.client(key).list_tables) == "UnrecognizedClientException")
+
+
+def test_a_router_with_a_wrong_clock_judges_by_the_regions_time(site: Site, root: dict[str, str]) -> None:
+    session = site.user("session", "root", "--hours", "1")
+    with Faults(site.url, (root["access_key"], root["secret"])).wrong_clock("router-1", 7_200):
+        assert error_of(site.client(session).list_tables) == ""
+        _, refusal = site.post(site.signed(root, "ListTables", at=time.time() + 7_200))
+        assert refusal["__type"].endswith("InvalidSignatureException")
 
 
 def test_a_tables_policy_lets_a_user_in(site: Site, root: dict[str, str]) -> None:

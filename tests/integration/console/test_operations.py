@@ -136,3 +136,14 @@ def test_an_upload_works_after_a_cluster_backup(page, url, api, tmp_path):
     (path := tmp_path / "items.json").write_text(json.dumps([{"Item": key("a")}]))
     visit(page, f"{url}/tables/uploaded")
     expect(upload(page, path)).to_contain_text("Imported 1 row")
+
+
+def test_the_cluster_page_names_a_wrong_clock(page, url, endpoint):
+    visit(page, f"{url}/faults")
+    press(page, "wrong-clock")
+    finish(page, "Add wrong-clock", {"Process": "us-east-1a-1", "Offset": "-90"}, "--offset=-90")
+    visit(page, url)
+    warning = page.get_by_text("The clock of us-east-1a-1 is 90.0 s behind")
+    expect(warning).to_be_visible()
+    Faults(endpoint).clear()
+    expect(warning).to_be_hidden()

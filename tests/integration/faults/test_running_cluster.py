@@ -202,3 +202,17 @@ def test_faults_can_be_turned_off(tmp_path):
         pytest.raises(FaultError, match="allows no"),
     ):
         Faults(up.endpoint()).throttle()
+
+
+@pytest.mark.parametrize("name", [NODE, "router-2", "auto-admin"])
+def test_only_the_process_with_a_wrong_clock_exports_an_offset(data, fault, name):
+    def offset(process):
+        lines = urlopen(f"http://{process.metrics}/metrics").read().decode().splitlines()
+        return [round(float(line.split()[-1])) for line in lines if line.startswith("trizone_clock_offset_seconds")]
+
+    def wrong():
+        return {each.name: found for each in processes(data).values() if (found := offset(each)) != [0]}
+
+    eventually(lambda: not wrong())
+    fault(f"add wrong-clock --process {processes(data)[name].address} --offset -7200")
+    assert wrong() == {name: [-7200]}

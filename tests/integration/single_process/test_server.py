@@ -11,7 +11,7 @@ import pytest
 from botocore.config import Config
 
 from tests.support.endpoint import Http, connect, key, new_table
-from tests.support.launching import eventually, finished, running
+from tests.support.launching import called, eventually, finished, running
 from trizone.__main__ import main, parser
 from trizone.dynamo.errors import ApiError
 from trizone.faults import Faults
@@ -69,6 +69,16 @@ def test_a_reset_returns_to_the_seed_or_to_nothing_and_keeps_connections(shared)
     assert (client.list_tables()["TableNames"], Faults(shared).list()) == ([], [])
     assert put(shared, "/trizone/reset").status == 200
     assert ids(client) == ["seeded"]
+
+
+def test_a_wrong_clock_shows_in_the_status_until_a_reset(shared):
+    def is_shown():
+        return "90.0 s behind" in called("status", "--endpoint", shared).stdout
+
+    Faults(shared).wrong_clock("router", -90)
+    eventually(is_shown)
+    put(shared, "/trizone/reset")
+    assert not is_shown()
 
 
 def test_a_reset_answers_the_requests_in_flight(shared):

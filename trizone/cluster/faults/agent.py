@@ -1,6 +1,6 @@
 """Receives the injected faults from auto-admin's fault controller, and puts them into effect in this process.
 
-Each router, storage node and replicator has one agent. It enforces network faults itself, through `GatedTransport`, and
+Each process has one agent. It enforces wrong clocks itself, and network faults through `GatedTransport`, and
 passes every new state to a listener for the other kinds. When the connection to the controller
 (autoadmin/fault_controller.py) ends, all faults end in this process.
 """
@@ -20,11 +20,13 @@ from trizone.cluster.faults.model import FaultError, FaultStatus
 from trizone.cluster.faults.network import GatedTransport
 from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.runtime.tasks import Tasks
-from trizone.cluster.security.access import REPLICATOR, ROUTER
-from trizone.cluster.settings import ReplicatorSettings, RouterSettings, StorageNodeSettings
+from trizone.cluster.security.access import AUTO_ADMIN, REPLICATOR, ROUTER
+from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, StorageNodeSettings
+from trizone.cluster.timekeeping.keeper import TimeKeeper
 
 RECONNECT_INTERVAL_S: Final = 0.25
 START_TIMEOUT_S: Final = 2.0
+_ROLES: Final = {RouterSettings: ROUTER, ReplicatorSettings: REPLICATOR, AutoAdminSettings: AUTO_ADMIN}
 
 
 class FaultAgent:
@@ -35,33 +37,42 @@ class FaultAgent:
     """
 
     def __init__(
-        self, settings: RouterSettings | StorageNodeSettings | ReplicatorSettings, transport: Transport
+        self,
+        settings: RouterSettings | StorageNodeSettings | ReplicatorSettings | AutoAdminSettings,
+        transport: Transport,
     ) -> None:
         location = NodeLocation()
         if isinstance(settings, StorageNodeSettings):
             location = NodeLocation(settings.name, settings.zone)
+        members = (
+            (settings.listen, *settings.peers) if isinstance(settings, AutoAdminSettings) else settings.auto_admins
+        )
         # Whether the settings permit faults. If not, `start` does nothing and `transport` is not wrapped.
-        self.allowed = settings.faults == "on" and bool(settings.auto_admins)
-        self._name = location.name or (ROUTER if isinstance(settings, RouterSettings) else REPLICATOR)
+        self.allowed = settings.faults == "on" and bool(members)
+        self._name = location.name or _ROLES[type(settings)]
         self._cluster_id = settings.cluster_id
         # All processes use the auto-admin member with the lowest address, whether it leads or not.
-        self._controller = min(settings.auto_admins, default="")
+        self._controller = min(members, default="")
         self._direct = transport
         self._gated = GatedTransport(transport, location)
         self.transport: Transport = self._gated if self.allowed else transport
         self._state = FaultState()
         self._listener: Callable[[FaultState], Awaitable[None]] | None = None
+        self._time_keeper: TimeKeeper  # from `start` on
         self._first_attempt_done = asyncio.Event()
         self._applied = asyncio.Event()
         self._tasks = Tasks()
 
-    async def start(self, listener: Callable[[FaultState], Awaitable[None]] | None = None) -> None:
+    async def start(
+        self, time_keeper: TimeKeeper, listener: Callable[[FaultState], Awaitable[None]] | None = None
+    ) -> None:
         """Follow the controller in the background. `listener` puts each new state into effect.
 
         Returns once the first state is applied or the first attempt has failed, but within `START_TIMEOUT_S`.
         """
         if self.allowed:
             self._listener = listener
+            self._time_keeper = time_keeper
             self._tasks.repeating("fault_agent", self._follow, lambda: RECONNECT_INTERVAL_S)
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._first_attempt_done.wait(), START_TIMEOUT_S)
@@ -118,7 +129,8 @@ class FaultAgent:
     async def _watch(self) -> None:
         """Connect, and then apply and acknowledge each state that the controller sends, until the stream ends."""
         with closing(await self._direct.open_stream(self._controller, messages.WATCH)) as stream:
-            await stream.send(msgspec.json.encode(messages.AgentHello(self._cluster_id, self._name)))
+            hello = messages.AgentHello(self._cluster_id, self._name, self._time_keeper.process)
+            await stream.send(msgspec.json.encode(hello))
             while (message := await stream.receive()) is not None:
                 await self._apply(msgspec.json.decode(message, type=FaultState))
                 await stream.send(b"%d" % self._state.version)
@@ -127,6 +139,10 @@ class FaultAgent:
         before, self._state = self._state, state
         if state != before:
             self._gated.apply(state)
+            if (faults := state.of_kind("wrong-clock")) != before.of_kind("wrong-clock"):
+                offsets = {fault.process: fault.offset for fault in faults}  # the newest fault wins
+                # A shift by 0 matters too: services in a single process begin to compare their clocks with it.
+                self._time_keeper.shift(offsets.get(self._time_keeper.process) or 0.0)
             if self._listener is not None:
                 await self._listener(state)
         self._applied.set()

@@ -16,10 +16,11 @@ TRANSITIONS_MAX: Final = 500
 
 
 class AgentHello(msgspec.Struct, frozen=True):
-    """`name` is a storage node's name, or another process's role."""
+    """`name` is a storage node's name, or another process's role. `process` is its `TimeKeeper`'s name."""
 
     cluster_id: str
     name: str
+    process: str = ""
 
 
 class NodeLocation(msgspec.Struct, frozen=True):

@@ -15,6 +15,8 @@ from trizone.cluster.runtime.text_files import closest, suggestion
 PATH: Final = "/trizone/faults"
 DEFAULT_SECONDS: Final = 600.0
 """How long a fault from the command line or the console lasts, unless the user chooses another time."""
+OFFSET_MAX_S: Final = 10**9
+"""About 31 years, so that no shifted clock shows a time before 1970."""
 
 _Name = Annotated[str, Meta(min_length=1, max_length=4096)]
 _Count = Annotated[int, Meta(ge=1, le=10**9)]
@@ -43,6 +45,8 @@ class Fault(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
     next: _Count | None = None
     seconds: Annotated[float, Meta(gt=0, le=10**8)] | None = None
     attempts: Literal["all", "first"] | None = None
+    process: _Name | None = None
+    offset: Annotated[float, Meta(ge=-OFFSET_MAX_S, le=OFFSET_MAX_S)] | None = None
 
     @property
     def options(self) -> dict[str, Any]:
@@ -120,6 +124,8 @@ _OPTION_HELP: Final[Mapping[str, str]] = {
     "lag": "hide each write for this many seconds",
     "node": "affect this storage node, such as us-east-1a-1 (default: all)",
     "zone": "affect this zone, such as us-east-1a",
+    "process": "affect the process with this name or address, such as us-east-1a-1, router-1 or auto-admin",
+    "offset": "put the clock ahead by this many seconds, or behind if negative",
     "direction": "stop the messages in this direction (default: both)",
     "attempts": "affect all attempts, or spare the SDK's retries (default: all)",
     "next": "end after this many requests or batches (default: no limit)",
@@ -173,6 +179,7 @@ KINDS: Final[Mapping[str, FaultKind]] = {
     "restart": FaultKind("start a storage node, after killing it if it runs", (), ("node",)),
     "cut-zone": FaultKind("cut a zone off the network", ("direction", *_TIMED), ("zone",)),
     "disk-full": FaultKind("treat the disk of one storage node, or of all, as full", ("node", *_TIMED)),
+    "wrong-clock": FaultKind("shift the clock of one process", _TIMED, ("process", "offset")),
     "lose-region": FaultKind("make the region unreachable for clients and other regions", _TIMED),
     "cut-region": FaultKind("stop replication to and from the region, which keeps serving clients", _TIMED),
     "region-latency": FaultKind("set the round-trip time to the other regions", _TIMED, ("delay",)),
@@ -202,7 +209,10 @@ def fault_from(fields: object) -> Fault:
     if unknown := given.difference(known):
         raise FaultError(f"The fault {name} has no option {min(unknown)!r}; its options are {', '.join(known)}.")
     if missing := set(kind.required) - given:
-        raise FaultError(f"The fault {name} needs a {min(missing)}.")
+        option = min(missing)
+        raise FaultError(f"The fault {name} needs {'an' if option[0] in 'aeiou' else 'a'} {option}.")
+    if fields.get("offset") == 0:
+        raise FaultError(f"The fault {name} needs an offset other than 0; clear the fault to correct the clock.")
     if kind.either and len(chosen := given.intersection(kind.either)) != 1:
         raise FaultError(f"The fault {name} needs a {' or a '.join(kind.either)}{', not both' if chosen else ''}.")
     if name in STOP_KINDS and {"key", "index"} <= given:
@@ -230,6 +240,6 @@ def check_known(noun: str, name: str, known: Iterable[str]) -> None:
     if name in names:
         return
     if 0 < len(names) <= 20:
-        plural = "indexes" if noun == "index" else f"{noun}s"
+        plural = f"{noun}es" if noun.endswith(("x", "s")) else f"{noun}s"
         raise FaultError(f"There is no {noun} {name!r}; the {plural} are {', '.join(names)}.")
     raise FaultError(f"There is no {noun} {name!r}.{suggestion(closest(name, names))}")

@@ -31,7 +31,8 @@ def list_page(
     query, headers = urlencode(fields, quote_via=quote), {"host": url.netloc}
     if key.access_key:
         headers["x-amz-content-sha256"] = _NO_BODY
-        headers = signed_headers(key, SystemClock().wall(), "GET", f"{path}?{query}", headers, b"")
+        # obstore signs by the machine's clock, and the server has just accepted two of its listings.
+        headers = signed_headers(key, SystemClock().signing_time(), "GET", f"{path}?{query}", headers, b"")
     try:
         with closing((HTTPSConnection if url.scheme == "https" else HTTPConnection)(url.netloc, timeout=120)) as server:
             server.request("GET", f"{path}?{query}", headers=headers)

@@ -50,7 +50,7 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Admin/RollCall": frozenset({STORAGE_NODE, AUTO_ADMIN}),
     "Admin/Usage": frozenset({STORAGE_NODE}),
     "Admin/": _CONTROL,
-    "Faults/Watch": frozenset({ROUTER, STORAGE_NODE, REPLICATOR}),
+    "Faults/Watch": frozenset({ROUTER, STORAGE_NODE, REPLICATOR, AUTO_ADMIN}),
     "Faults/Command": frozenset({ROUTER}),
     "Member/": frozenset({AUTO_ADMIN}),
     "Replicator/": frozenset({ROUTER}),

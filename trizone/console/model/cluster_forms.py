@@ -83,9 +83,11 @@ def _parsed(option: str, text: str) -> object:
         return text
     most = type_.le or sys.maxsize
     with contextlib.suppress(ValueError):
-        if 0 < float(text) <= most:
-            return float(text)
-    raise ValueError(f"{label} must be a number above 0 and at most {most:,.0f}, such as 1.5")
+        number = float(text)
+        if number <= most and (number > 0 if type_.ge is None else number >= type_.ge):
+            return number
+    least = "above 0" if type_.ge is None else f"of at least {type_.ge:,.0f}"
+    raise ValueError(f"{label} must be a number {least} and at most {most:,.0f}, such as 1.5")
 
 
 def clear_faults(id_: int | None) -> CommandAction:

@@ -31,6 +31,8 @@ CHIPS_MAX: Final = 32
 COLOURS: Final = 8
 """console.css has this many colours for tables."""
 _STOPPED: Final = {"kill": "killed", "freeze": "frozen"}
+_CLOCK_ROLES: Final = ("router", "autoadmin", "replicator")
+"""Besides storage nodes, the fault wrong-clock takes these."""
 
 
 class ReplicaChip(NamedTuple):
@@ -129,6 +131,7 @@ class ClusterPicture:
             "table": [each.name for each in self.status.tables],
             "index": sorted({name.partition("/")[2] for name in self.splittable()} - {""}),
             "node": list(self.nodes),
+            "process": [*self.nodes, *(each.address for each in self.status.processes if each.role in _CLOCK_ROLES)],
             "zone": sorted({node.zone for node in self.nodes.values()}),
         }
 
