@@ -1,4 +1,4 @@
-"""`trizone up`, but storage nodes have settings that its command line does not offer.
+"""`trizone up`, but storage nodes have settings or variables that its command line does not offer.
 
 python -m tests.chaos.harness.tuned_up --data DIR --port N --tuned '{"log_bytes_max": 25165824}'
 """
@@ -29,11 +29,16 @@ class TunedLauncher(Launcher):
     """Tells storage nodes something else."""
 
     tuned: Mapping[str, Any]
+    environments: Mapping[str, Mapping[str, str]]
+    """Further variables, by the name of a process."""
 
     def _child(self, member: ProcessSpec) -> Child:
         if isinstance(member.settings, StorageNodeSettings):
             member = replace(member, settings=msgspec.structs.replace(member.settings, **self.tuned))
-        return super()._child(member)
+        child = super()._child(member)
+        environment = {**child.command.environment, **self.environments.get(member.name, {})}
+        child.command = replace(child.command, environment=environment)
+        return child
 
 
 def main() -> int:
@@ -41,10 +46,13 @@ def main() -> int:
     arguments = argparse.ArgumentParser()
     arguments.add_argument("--data", type=Path, required=True)
     arguments.add_argument("--port", type=int, default=0)
-    arguments.add_argument("--tuned", type=json.loads, required=True)
+    arguments.add_argument("--tuned", type=json.loads, default={})
+    arguments.add_argument("--environments", type=json.loads, default={})
+    arguments.add_argument("--leaders")
     asked = arguments.parse_args()
     TunedLauncher.tuned = asked.tuned
-    options = UpOptions(asked.data, asked.port)
+    TunedLauncher.environments = asked.environments
+    options = UpOptions(asked.data, asked.port, leaders=asked.leaders)
     directory = DataDirectory(options.data)
     directory.lock()
     with ports.hold(options.port) as holder:
