@@ -163,6 +163,7 @@ class ChangeCopy:
             mark=cursor.mark,
             mark_crc=cursor.mark_crc,
         )
+        await self._clock.until_checked()
         asked_at = self._clock.now()
         try:
             reply = await read_partition(self._calls, partition, request)
@@ -173,6 +174,7 @@ class ChangeCopy:
             return GapError(reason) if cursor.inherited else DivergedError(reason)
         if reply.archive.gap:
             return GapError(f"partition {partition_id} has given up changes that were not archived")
+        await self._clock.until_checked()
         self._counts[partition_id] = (reply.items, reply.size)
         return self._take(partition, reply.archive, asked_at)
 

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trizone.autoadmin.clock_waits import until_checked
 from trizone.cluster.archive.encoding import ChangeRow
 from trizone.cluster.archive.manifest import TableManifest, timeline_at
 from trizone.cluster.archive.periods import Period
@@ -36,6 +37,10 @@ class TableClock:
         """How far archive times are ahead of the calendar."""
         return self.timeline.offset if self.timeline else 0
 
+    async def until_checked(self) -> None:
+        """Wait for the comparison that follows a suspend, which can come in the middle of any step."""
+        await until_checked(self._clock)
+
     def now(self) -> int:
         """Return the archive time. It stands still after a small step back, and while the time is only guessed."""
         wall = int(self._clock.wall() * 1000)
@@ -54,7 +59,9 @@ class TableClock:
         if offset := self.offset:
             rows = [(key, stamp + offset, before, after) for key, stamp, before, after in rows]
         spans_jump = self.timeline.offset_at(through) != offset  # a stamp may then be from either side of it
-        if spans_jump or not all(through - JUMP_MS <= row[1] <= self.time + TOLERANCE_MS for row in rows):
+        # Stamps can follow another region's by seconds, for good. Within a short poll, that moves a change very little.
+        lead_max = JUMP_MS if self.time - through <= TOLERANCE_MS else TOLERANCE_MS
+        if spans_jump or not all(through - JUMP_MS <= row[1] <= self.time + lead_max for row in rows):
             self._doubt(through, self.time + 1)
         return rows
 
