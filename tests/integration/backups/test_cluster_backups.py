@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import shutil
 import signal
+import time
+from unittest.mock import patch
 
 import boto3
 import pytest
@@ -54,7 +56,11 @@ def test_a_cluster_of_another_size_comes_back_from_the_archive_and_the_key_file(
         client.update_continuous_backups(**recovery_request("orders", RecoveryPeriodInDays=7))
         put(client, "orders", a=1)
         put(client, "prices", a=2)
-        assert "2 tables and 2 users" in command("cluster", "backup", "nightly")
+        began = time.time()
+        with patch("time.time", return_value=began - 120):  # the operator's clock must not date the backups
+            assert "2 tables and 2 users" in command("cluster", "backup", "nightly")
+        dates = [each["BackupCreationDateTime"].timestamp() for each in client.list_backups()["BackupSummaries"]]
+        assert min(dates) > began - 1
         assert "is taken" in command("cluster", "backup", "nightly", code=1)
         put(client, "orders", b=3)
         client.describe_continuous_backups(TableName="orders")

@@ -16,6 +16,7 @@ from tests.simulation.scenarios.scenario import started
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.objects.store import StoreFullError, StoreUnavailableError
+from trizone.cluster.timekeeping.keeper import CHECK_INTERVAL_S
 
 DAY_S = 86_400
 
@@ -41,6 +42,12 @@ def run(story, *, encrypted=False, **admin_settings):
         result = run_virtual(whole())
     assert errors == []
     return result
+
+
+async def advance(clock, seconds):
+    """Move the calendar that all machines share, and let their processes agree on that."""
+    clock.skew += seconds
+    await asyncio.sleep(CHECK_INTERVAL_S + 0.1)
 
 
 def problems(copy):

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
+from tests.simulation.archive.stories import advance
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.client import SimulatedClient
@@ -211,7 +212,7 @@ def test_objects_that_no_window_or_backup_needs_are_deleted():
         await world.recover(RecoveryPeriodInDays=2)
         backup, times, counts = await world.back_up(), [], []
         for key in "bcdefgh":
-            world.clock.skew += DAY_S
+            await advance(world.clock, DAY_S)
             await world.put(key)
             times.append(await world.moment())
             await asyncio.sleep(3)
@@ -222,7 +223,7 @@ def test_objects_that_no_window_or_backup_needs_are_deleted():
         await world.call("DeleteTable", TableName=TABLE)
         assert await world.restored(backup) == "a"
         await world.call("DeleteBackup", BackupArn=backup)
-        world.clock.skew += 34 * DAY_S
+        await advance(world.clock, 34 * DAY_S)
         (last,) = await world.call("ListBackups", BackupType="ALL")
         assert await world.restored(last["BackupArn"]) == "abcdefgh"
         world.clock.skew += DAY_S

@@ -8,7 +8,7 @@ from copy import deepcopy
 
 import pytest
 
-from tests.simulation.archive.stories import DAY_S, problems, restored, run
+from tests.simulation.archive.stories import DAY_S, advance, problems, restored, run
 from tests.simulation.scenarios.backups import small_sizes
 from tests.simulation.scenarios.histories import TABLE, archived_items
 from tests.support.simulated.objects import MemoryObjectStore
@@ -47,7 +47,8 @@ def small_archive():
             await copy.write()
             if turn in (3, 20):
                 await copy.back_up()
-            copy.world.clock.skew += 6 * DAY_S if turn == 6 else 0
+            if turn == 6:
+                await advance(copy.world.clock, 6 * DAY_S)
         await copy.note_moment()
         await asyncio.sleep(4)
         return dict(objects), copy_of(copy.topology, 0), copy.backups, copy.moments

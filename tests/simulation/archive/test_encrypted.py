@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.archive.stories import DAY_S, parted, problems, restored, run
+from tests.simulation.archive.stories import DAY_S, advance, parted, problems, restored, run
 from tests.simulation.checkers.plain_data import plain_objects
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.harness.keys import OTHER_KEYS, REFUSED
@@ -191,7 +191,7 @@ def test_the_last_backup_of_a_long_locked_table_expires_from_the_deletion():
         await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
         await copy.note_moment()
         await set_locked(copy, locked=True)
-        copy.world.clock.skew += 40 * DAY_S
+        await advance(copy.world.clock, 40 * DAY_S)
         await copy.call("DeleteTable", TableName=TABLE)
         await asyncio.sleep(5)
         (backup,) = BACKUPS.all(copy.topology.records).values()
@@ -199,7 +199,7 @@ def test_the_last_backup_of_a_long_locked_table_expires_from_the_deletion():
         copy.cluster.keys.mend()
         assert await only_backup(copy) == copy.items
         assert ("the table was locked" in problems(copy), "damaged" in problems(copy)) == (True, False)
-        copy.world.clock.skew += 8 * DAY_S
+        await advance(copy.world.clock, 8 * DAY_S)
         assert "locked" not in problems(copy)
 
     run_encrypted(story)

@@ -34,7 +34,6 @@ def _keep_later_changes(time, known, change):
 MUTANTS = {
     "changes during a snapshot are not undone": ("cluster.archive.history.state_at", _keep_later_changes),
     "a parent's last changes are skipped": ("autoadmin.archive.changes.ChangeCopy._take", _skip_sealed),
-    "the nodes' clocks are trusted": ("autoadmin.archive.changes.timed", lambda rows, _through, _now: rows),
 }
 
 

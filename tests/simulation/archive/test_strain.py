@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from tests.simulation.archive.stories import DAY_S, context_of, folder_of, problems, restored, run, watch
+from tests.simulation.archive.stories import DAY_S, advance, context_of, folder_of, problems, restored, run, watch
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
 from tests.support.builders.router import OfflineCatalog, request_context
@@ -65,7 +65,7 @@ def test_a_fork_on_a_full_disk_keeps_its_backups(disk):
             watch(store, "put", refuse)
             await original.start()
             await asyncio.sleep(3)
-            original.world.clock.skew += 61
+            await advance(original.world.clock, 61)
             await copy.write()
             await asyncio.sleep(5)
             assert context_of(copy).is_short_of_space == (disk == "with links")
@@ -112,7 +112,7 @@ async def take_two_snapshots(copy):
     for days in (6, 0, 0):
         await copy.write()
         await copy.note_moment()
-        copy.world.clock.skew += days * DAY_S
+        await advance(copy.world.clock, days * DAY_S)
     await asyncio.sleep(2)
     manifest = await folder_of(copy).manifest()
     assert len(manifest.snapshots) == 2

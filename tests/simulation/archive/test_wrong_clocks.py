@@ -1,0 +1,409 @@
+"""Under wrong clocks a restore gives the items of the true time or is refused, and nothing expires early."""
+
+from __future__ import annotations
+
+import asyncio
+import gzip
+import re
+from datetime import datetime
+from functools import partial
+from types import SimpleNamespace
+from unittest.mock import patch
+
+import orjson
+import pytest
+from msgspec.structs import replace
+
+from tests.simulation.archive.stories import DAY_S, folder_of, restored, run
+from tests.simulation.scenarios.histories import TABLE, archived_items, versions
+from tests.support.builders.router import OfflineCatalog, request_context
+from tests.support.simulated.machine import SimulatedClock, true_time
+from tests.support.simulated.objects import MemoryObjectStore
+from trizone.autoadmin.archive.upkeep import GRACE_MS
+from trizone.backup.sources import TablePast
+from trizone.cluster.archive.catalog_copy import latest_keys, read_latest
+from trizone.cluster.archive.records import BACKUPS
+from trizone.cluster.catalog.jobs import ENDED_JOBS_KEPT_S, JOBS
+from trizone.cluster.features import Feature
+from trizone.dynamo.errors import ApiError
+from trizone.router.backups.other_regions import OtherRegion
+from trizone.router.backups.times import restore_source
+
+HOUR_S = 3_600
+YEAR_S = 365 * DAY_S
+
+
+async def moment(copy):
+    """Return a true time between two close writes, and the items of that time."""
+
+    async def put():
+        version = copy.items["last"] = str(next(copy.world.numbers))
+        await copy.call("PutItem", TableName=TABLE, Item={"id": {"S": "last"}, "version": {"N": version}})
+
+    await put()
+    await asyncio.sleep(0.05)
+    noted = true_time(), dict(copy.items)
+    await asyncio.sleep(0.05)
+    await put()
+    await copy.call("DescribeContinuousBackups", TableName=TABLE)
+    return noted
+
+
+async def first_moment(copy):
+    await copy.note_moment()
+    return await moment(copy)
+
+
+async def set_clocks(copy, error_s, *, restart=False):
+    if restart:
+        await copy.cluster.auto_admin.crash()
+    copy.world.clock.skew = error_s
+    copy.cluster.start()
+    await asyncio.sleep(3)
+
+
+async def start_with(member, error_s):
+    """Restart one process on a machine whose clock is wrong, and return that clock."""
+    await member.crash()
+    member.clock = SimulatedClock(skew=error_s)
+    member.start()
+    await asyncio.sleep(3)
+    return member.clock
+
+
+async def from_outside(copy, time):
+    """Return the items, or the refusal, that a cluster restore and another region get."""
+    store, table = copy.world.store, copy.topology.table_named(TABLE)
+    past = TablePast(store, copy.root.name, table, {}, int(time * 1000), true_time())
+    source, problem = await past.choose(read_data=False)
+    results = [problem or await archived_items(store, source)]
+    storage = SimpleNamespace(archive_of={"": store}.get)
+    context = request_context(catalog=OfflineCatalog(copy.topology), clock=SimulatedClock(), storage=storage)
+    _, window = await OtherRegion(copy.cluster.auto_admin.service.region, context).window("arn", TABLE, time)
+    try:
+        return [*results, await archived_items(store, restore_source(table, time, window))]
+    except ApiError as error:
+        return [*results, error.message]
+
+
+async def check_exact(copy, *moments):
+    for time, items in moments:
+        assert await from_outside(copy, time) == [items, items]
+    time, items = moments[-1]
+    assert await copy.restored("RestoreTableToPointInTime", SourceTableName=TABLE, RestoreDateTime=time) == items
+
+
+def check_names_period(refusals, time):
+    for text in refusals:
+        named = re.search(r"unreliable after (.*?) UTC and before (.*?) UTC", str(text))
+        assert named, text
+        after, before = (datetime.fromisoformat(f"{each}Z").timestamp() for each in named.groups())
+        assert time - 60 < after < time < before < time + 60
+
+
+async def check_refused(copy, noted):
+    time, _ = noted
+    request = {"SourceTableName": TABLE, "TargetTableName": "never", "RestoreDateTime": time}
+    restore = await copy.call("RestoreTableToPointInTime", ["InvalidRestoreTimeException"], **request)
+    export = await start_export(copy, ExportTime=time)
+    check_names_period([restore, export, *await from_outside(copy, time)], time)
+
+
+async def start_export(copy, **times):
+    arn = (await copy.call("DescribeTable", TableName=TABLE))["Table"]["TableArn"]
+    return await copy.call(
+        "ExportTableToPointInTime", ["InvalidExportTimeException"], TableArn=arn, S3Bucket="bucket", **times
+    )
+
+
+async def exported(copy, **times):
+    bucket = copy.cluster.storage.buckets["bucket"] = MemoryObjectStore()
+    assert "ExportDescription" in await start_export(copy, **times)
+    await copy.until(lambda: not any(job.running for job in JOBS.all(copy.topology.records).values()), "export")
+    files = [gzip.decompress(data) for key, data in bucket.objects.items() if key.endswith(".gz")]
+    return [orjson.loads(line) for data in files for line in data.splitlines()]
+
+
+async def auto_admin_is_wrong(copy, _):
+    """It starts years ahead, and is later an hour ahead for three seconds."""
+    before = await first_moment(copy)
+    clock = await start_with(copy.cluster.auto_admin, 3 * YEAR_S)
+    clock.skew = HOUR_S
+    await asyncio.sleep(3)
+    during = await moment(copy)
+    clock.skew = 0
+    await check_exact(copy, before, during, await moment(copy))
+
+
+async def auto_admin_starts_alone(copy, _):
+    await first_moment(copy)
+    await copy.stop()
+    await start_with(copy.cluster.auto_admin, YEAR_S)
+    assert (await read_latest(copy.world.store, copy.root.name)).time < true_time()
+
+
+async def region_is_wrong(copy, objects, error_s, lasts_s=0, restart=False):
+    before = await first_moment(copy)
+    await copy.back_up()
+    await set_clocks(copy, error_s, restart=restart)
+    await asyncio.sleep(lasts_s)
+    during = await moment(copy)
+    await copy.back_up()
+    spare = latest_keys(copy.root.name)[1]
+    late_upload = objects[spare]
+    await set_clocks(copy, 0, restart=restart)
+    await asyncio.sleep(lasts_s)  # a partition sets its clock back only after a larger error
+    after = await moment(copy)
+    await copy.back_up()
+    await check_exact(copy, before, after)
+    await check_refused(copy, during)
+    assert versions(line["Item"] for line in await exported(copy, ExportTime=after[0])) == after[1]
+    for _, source, items in copy.backups.values():
+        assert await archived_items(copy.world.store, source) == items
+    await asyncio.sleep(1.5)
+    objects[spare] = late_upload
+    assert (await read_latest(copy.world.store, copy.root.name)).backups.keys() == copy.backups.keys()
+    await copy.call("DeleteTable", TableName=TABLE)
+    assert 0 < true_time() + 35 * DAY_S - system_backup(copy).expires < 5
+
+
+def system_backup(copy):
+    return next((each for each in BACKUPS.all(copy.topology.records).values() if each.expires), None)
+
+
+async def region_is_wrong_unseen(copy, _):
+    """Only the stamps of the changes tell of it."""
+    before = await first_moment(copy)
+    await copy.cluster.auto_admin.crash()
+    copy.world.clock.skew = HOUR_S
+    await asyncio.sleep(1)
+    await copy.write()
+    during = true_time(), None
+    await set_clocks(copy, 0)
+    await check_exact(copy, before, await moment(copy))
+    await check_refused(copy, during)
+
+
+async def changes_are_exported(copy, _):
+    before = await first_moment(copy)
+    await set_clocks(copy, HOUR_S)
+    await set_clocks(copy, 0)
+    time, items = await moment(copy)
+    await set_clocks(copy, 1_000)  # an export's period has at least 15 minutes
+
+    def since(first):
+        return {"ExportType": "INCREMENTAL_EXPORT", "IncrementalExportSpecification": {"ExportFromTime": first}}
+
+    (change,) = await exported(copy, **since(time))
+    assert change["OldImage"]["version"]["N"] == items["last"]
+    assert 0 < int(change["Metadata"]["WriteTimestampMicros"]["N"]) / 1e6 - time < 0.2
+    check_names_period([await start_export(copy, **since(before[0]))], before[0] + 3)
+
+
+async def older_release_stored_the_future(copy, _):
+    """Below the level of the agreed time, auto-admin writes the manifest by its own calendar."""
+    admin = copy.cluster.auto_admin
+    clock = await start_with(admin, 0)
+    before = await first_moment(copy)
+    clock.skew = HOUR_S
+    await asyncio.sleep(3)
+    clock.skew = 0
+    during = await moment(copy)
+    await copy.back_up()
+    manifest = await folder_of(copy).manifest()
+    assert manifest.timeline is None
+    assert manifest.through / 1000 > true_time() + HOUR_S - 10
+    check_names_period(await from_outside(copy, during[0]), during[0])
+    admin._settings = replace(admin._settings, feature_level_max=-1)
+    await start_with(admin, 0)
+    await copy.until(lambda: copy.topology.enabled(Feature.AGREED_TIME), "finish the upgrade")
+    await asyncio.sleep(2)
+    await check_exact(copy, before, await moment(copy))
+    await check_refused(copy, during)
+    for backup in copy.backups.values():
+        assert await restored(copy, backup) == backup[2]
+
+
+async def clocks_step_back_a_little(copy, _):
+    before = await first_moment(copy)
+    await set_clocks(copy, 8)
+    await set_clocks(copy, 0)
+    repeated = await moment(copy)
+    await asyncio.sleep(8)
+    await check_exact(copy, before, await moment(copy))
+    await check_refused(copy, repeated)
+
+
+async def time_is_guessed(copy, _):
+    """After a power cut two zones come back, and one of them is years behind."""
+    before = await first_moment(copy)
+    await copy.back_up()
+    ((_, source, items),) = copy.backups.values()
+    await guess(copy)
+    during = await moment(copy)
+    await copy.delete_backup()
+    await copy.back_up()
+    await agree(copy)
+    await check_exact(copy, before, await moment(copy))
+    await check_refused(copy, during)
+    assert await archived_items(copy.world.store, source) == items
+
+
+async def table_is_deleted_at_a_guessed_time(copy, _):
+    await guess(copy)
+    await copy.call(
+        "UpdateTable", TableName=TABLE, StreamSpecification={"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
+    )
+    copy.states.clear()
+    await copy.note_moment()
+    await copy.call("DeleteTable", TableName=TABLE)
+    await agree(copy)
+    assert copy.topology.remains
+    backup = system_backup(copy)
+    assert backup
+    assert abs(backup.expires - true_time() - 35 * DAY_S) < 10
+    assert await archived_items(copy.world.store, backup.source) == copy.items
+
+
+async def guess(copy):
+    await copy.stop()
+    wrong, _, down = copy.cluster.nodes
+    wrong.clock = SimulatedClock(skew=-5 * YEAR_S)
+    for member in copy.cluster.members:
+        if member is not down:
+            member.start()
+    await asyncio.sleep(8)
+    assert copy.cluster.auto_admin.agreed_clock.wall() < true_time() - YEAR_S
+
+
+async def agree(copy):
+    copy.cluster.nodes[0].clock.skew = 0
+    copy.cluster.start()
+    await asyncio.sleep(5)
+
+
+async def deletions_wait_for_agreement(copy, objects):
+    """A snapshot, a grace period, a system backup and a job each come due while the zones differ."""
+    clocks = [await start_with(node, 0) for node in copy.cluster.nodes[:2]]
+
+    async def advance_to(time):
+        for clock in (*clocks, copy.world.clock):
+            clock.skew = time - true_time()
+        await asyncio.sleep(1)
+
+    async def check_waits(due, exists):
+        await advance_to(due - 9)
+        clocks[0].skew += HOUR_S
+        clocks[1].skew -= HOUR_S
+        await asyncio.sleep(9)
+        await copy.call("DescribeContinuousBackups", ["TableNotFoundException"], TableName=TABLE)
+        await asyncio.sleep(1.5)
+        assert exists()
+        clocks[0].skew -= HOUR_S
+        await copy.until(lambda: not exists(), "delete what has expired")
+
+    await check_exact(copy, await first_moment(copy))
+    await advance_to(true_time() + 6 * DAY_S)
+    await moment(copy)
+    folder = folder_of(copy)
+    archiver = copy.cluster.auto_admin.service.archive._table_archiver(folder.table)
+    oldest = archiver.manifest.snapshots[0]
+    await check_waits((oldest.until + GRACE_MS) / 1000 + 35 * DAY_S, lambda: oldest in archiver.manifest.snapshots)
+    retired = (await folder.retirements())[-1]
+    await check_waits(retired.time / 1000 + DAY_S, lambda: f"{folder.retired}{retired}" in objects)
+    await copy.call("DeleteTable", TableName=TABLE)
+    await check_waits(system_backup(copy).expires, lambda: system_backup(copy))
+    (job,) = JOBS.all(copy.topology.records).values()
+    await check_waits(job.ended + ENDED_JOBS_KEPT_S, lambda: JOBS.all(copy.topology.records))
+
+
+def told(story, **options):
+    return partial(run, partial(story, **options))
+
+
+STORIES = {
+    "auto-admin is wrong": told(auto_admin_is_wrong),
+    "auto-admin starts alone": told(auto_admin_starts_alone),
+    "ahead": told(region_is_wrong, error_s=HOUR_S),
+    "behind": told(region_is_wrong, error_s=-3 * YEAR_S),
+    "ahead across restarts": told(region_is_wrong, error_s=YEAR_S, restart=True),
+    "behind across restarts": told(region_is_wrong, error_s=-HOUR_S, restart=True),
+    "ahead for longer than its error": told(region_is_wrong, error_s=35, lasts_s=40),
+    "behind for longer than its error": told(region_is_wrong, error_s=-35, lasts_s=40),
+    "ahead without auto-admin": told(region_is_wrong_unseen),
+    "incremental export": told(changes_are_exported),
+    "older release": partial(run, older_release_stored_the_future, feature_level_max=Feature.AGREED_TIME - 1),
+    "small step": told(clocks_step_back_a_little),
+    "guessed": told(time_is_guessed),
+    "deleted while guessed": told(table_is_deleted_at_a_guessed_time),
+    "held": told(deletions_wait_for_agreement),
+}
+
+
+def always(_clock):
+    return True
+
+
+def nothing(*_):
+    return ()
+
+
+ARCHIVER = "autoadmin.archive"
+MUTANTS = {
+    "an unchecked time is stored": (
+        "auto-admin starts alone",
+        f"{ARCHIVER}.archiver.until_checked",
+        lambda _: asyncio.sleep(0),
+    ),
+    "the highest time is kept": ("ahead", f"{ARCHIVER}.table_clock.TableClock._observe", nothing),
+    "a correction leaves no doubt": ("ahead", "cluster.archive.timeline._misdated", nothing),
+    "a restart hides a jump": (
+        "ahead across restarts",
+        f"{ARCHIVER}.table_clock.timeline_at",
+        lambda saved, _: saved.times,
+    ),
+    "a corrected jump adds age": (
+        "behind",
+        "cluster.archive.manifest.TableManifest.time_before",
+        lambda saved, age: saved.through - age,
+    ),
+    "stamps from the future leave no doubt": (
+        "ahead without auto-admin",
+        f"{ARCHIVER}.table_clock.TableClock._doubt",
+        nothing,
+    ),
+    "the nodes' clocks are trusted": ("ahead without auto-admin", f"{ARCHIVER}.changes.timed", lambda rows, *_: rows),
+    "repeated seconds leave no doubt": ("small step", f"{ARCHIVER}.table_clock.TableClock._doubt", nothing),
+    "an export spans a jump": ("incremental export", "cluster.archive.timeline.Timeline.check_continuous", nothing),
+    "an older release's jump has no start": (
+        "older release",
+        "cluster.archive.manifest._last_time_before_jump",
+        lambda *_: 0,
+    ),
+    "readers trust a manifest from the future": (
+        "older release",
+        "backup.sources.timeline_for",
+        lambda saved, *_: saved.times,
+    ),
+    "a guess leaves no doubt": ("guessed", f"{ARCHIVER}.table_clock.TableClock._stop", nothing),
+    "a guess begins a grace period": ("guessed", f"{ARCHIVER}.ages.knows_time", always),
+    "a guess dates a deletion": ("deleted while guessed", "autoadmin.calls.tables.knows_time", always),
+    "windows are pruned without agreement": ("held", f"{ARCHIVER}.upkeep.may_delete_by_age", always),
+    "grace periods end without agreement": ("held", f"{ARCHIVER}.ages.may_delete_by_age", always),
+    "jobs expire without agreement": ("held", "autoadmin.service.may_delete_by_age", always),
+    "backups expire without agreement": ("held", f"{ARCHIVER}.service.may_delete_by_age", always),
+}
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("name", STORIES)
+def test_wrong_clocks_cost_no_data(name):
+    STORIES[name]()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", MUTANTS)
+def test_a_broken_rule_is_found(name):
+    story, target, broken = MUTANTS[name]
+    with patch(f"trizone.{target}", broken), pytest.raises(AssertionError):
+        STORIES[story]()
