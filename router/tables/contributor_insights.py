@@ -11,6 +11,7 @@ import msgspec
 
 from trizone.dynamo.errors import resource_not_found, validation
 from trizone.dynamo.reasons import Reason
+from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.table import Index, Insights, Table
 
 ALL_KEYS: Final = "ACCESSED_AND_THROTTLED_KEYS"
@@ -32,7 +33,7 @@ def status_of(table: Table, index: Index | None, now: float) -> str:
     setting = _setting(table, index)
     if setting is None:
         return "DISABLED"
-    if now - setting.changed < TRANSITION_SECONDS:
+    if is_recent(setting.changed, now, TRANSITION_SECONDS):
         return "ENABLING" if setting.enabled else "DISABLING"
     return "ENABLED" if setting.enabled else "DISABLED"
 

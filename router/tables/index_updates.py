@@ -241,7 +241,7 @@ def check_table_can_go(table: Table, topology: Topology, now: float) -> None:
     """A table cannot be deleted while it gains a vector index. A stuck allocation must not keep it for ever."""
     for index in table.vector_indexes if table.status != "CREATING" else ():
         job = JOBS.get(topology.records, index_job_id(index.table))
-        is_stuck = not index.backfilling and job is not None and now - job.started > ALLOCATION_S_MAX
+        is_stuck = not index.backfilling and job is not None and abs(now - job.started) > ALLOCATION_S_MAX
         if index.status == "CREATING" and not is_stuck:
             raise resource_in_use(f"{_IN_USE}Cannot delete table while indexes are being created, updated, or deleted.")
 

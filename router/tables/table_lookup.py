@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from trizone.cluster.archive.records import RESTORE
 from trizone.cluster.encryption.key_states import INACCESSIBLE
 from trizone.dynamo.errors import ApiError, access_denied, resource_in_use, table_not_found, validation
+from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.table import Table
 from trizone.router.catalog import table_name
 from trizone.router.context import RequestContext
@@ -61,7 +62,7 @@ def show_key_state(description: dict[str, Any], table: Table, context: RequestCo
     """Amend the description of a table whose key has been refused for long enough. SSEDescription stays ENABLED."""
     refusal = context.catalog.key_refusal(table)
     delay = context.settings.inaccessible_status_delay
-    if refusal is None or (delay and context.clock.wall() < refusal.since + delay):
+    if refusal is None or (delay and is_recent(refusal.since, context.clock.wall(), delay)):
         return
     if description["TableStatus"] == "ACTIVE":
         description["TableStatus"] = INACCESSIBLE

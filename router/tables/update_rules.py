@@ -12,6 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from trizone.dynamo.errors import ApiError, limit_exceeded, validation
+from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.table import Table
 from trizone.router.tables.table_checks import INVALID
 
@@ -109,7 +110,7 @@ def with_class(table: Table, wanted: str, now: float) -> Table:
     """The class may change twice in 30 days. Naming the current class does not count."""
     if wanted == (table.table_class or "STANDARD"):
         return msgspec.structs.replace(table, table_class=wanted)
-    if table.table_class_changed_before and now < table.table_class_changed_before + CLASS_CHANGES_WINDOW_S:
+    if table.table_class_changed_before and is_recent(table.table_class_changed_before, now, CLASS_CHANGES_WINDOW_S):
         raise limit_exceeded("Subscriber limit exceeded: Updates to TableClass are limited to 2 times in 30 day(s).")
     return msgspec.structs.replace(
         table, table_class=wanted, table_class_changed=now, table_class_changed_before=table.table_class_changed

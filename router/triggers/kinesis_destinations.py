@@ -22,6 +22,7 @@ from trizone.dynamo.errors import (
     table_not_found,
     validation,
 )
+from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.table import KinesisDestination, Precision, Table, TableStream
 from trizone.dynamo.triggers.failures import iso_time
 from trizone.dynamo.triggers.progress import CALL_FAILED, READ_FAILED
@@ -150,7 +151,7 @@ async def _problems(stream: TableStream, context: RequestContext) -> str:
     except (TimeoutError, ApiError):
         return "The state of the delivery cannot be read at the moment"
     if progress is not None:
-        if context.clock.wall() - (progress.saved_ms / 1000 or stream.enabled) > UNATTENDED_S:
+        if not is_recent(progress.saved_ms / 1000 or stream.enabled, context.clock.wall(), UNATTENDED_S):
             problems.append("No router delivers the changes; check the setting kinesis_endpoint")
         elif progress.result in (CALL_FAILED, READ_FAILED):
             problems.append(f"Changes are waiting: {progress.error}")

@@ -9,6 +9,7 @@ from typing import Final
 from trizone.cluster.consumer.backlog import first_waiting
 from trizone.cluster.consumer.lease import TAKEOVER_S
 from trizone.dynamo.errors import ApiError, suppress_api_errors
+from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.dynamo.triggers.progress import MappingProgress
 from trizone.router.context import RequestContext
@@ -25,7 +26,7 @@ UNREADABLE: Final = "PROBLEM: The mapping's progress cannot be read"
 
 def has_live_owner(progress: MappingProgress, context: RequestContext) -> bool:
     """By this router's clock, so it is good for display only."""
-    return bool(progress.owner) and context.clock.wall() - progress.saved_ms / 1000 < TAKEOVER_S
+    return bool(progress.owner) and is_recent(progress.saved_ms / 1000, context.clock.wall(), TAKEOVER_S)
 
 
 def last_result(mapping: EventSourceMapping, progress: MappingProgress, context: RequestContext) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from trizone.dynamo.errors import ApiError, limit_exceeded, validation
+from trizone.dynamo.stored_times import SKEW_MAX_S, is_recent
 from trizone.dynamo.table import Throughput
 
 SECONDS_A_DAY = 86_400
@@ -49,7 +50,7 @@ def _no_change(current: Throughput, index: str) -> ApiError:
 
 def switches_with(now: float, switches: Sequence[float]) -> tuple[float, ...]:
     """The times of a table's switches to on-demand within the window, with one more."""
-    recent = tuple(time for time in switches if time > now - SWITCHES_WINDOW_S)
+    recent = tuple(time for time in switches if is_recent(time, now, SWITCHES_WINDOW_S))
     if len(recent) >= SWITCHES_MAX:
         raise limit_exceeded(
             f"Subscriber limit exceeded: Update to PayPerRequest mode are limited to {SWITCHES_MAX} times in 1 day(s). "
@@ -67,7 +68,7 @@ def decreases_today(throughput: Throughput, now: float) -> int:
 
 def next_decrease_at(current: Throughput, now: float) -> float:
     """When a decrease is allowed. Both the count and the waiting period reset at midnight UTC (DDB-TABLE-184)."""
-    if decreases_today(current, now) < FREE_DECREASES:
+    if decreases_today(current, now) < FREE_DECREASES or current.last_decrease > now + SKEW_MAX_S:
         return now
     return min(current.last_decrease + DECREASE_INTERVAL_S, (now // SECONDS_A_DAY + 1) * SECONDS_A_DAY)
 

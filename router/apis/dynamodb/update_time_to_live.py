@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 
 from trizone.dynamo.errors import validation
+from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.table import Table
 from trizone.router.access.table_permissions import on_all_replicas
 from trizone.router.api import OperationSpec, deferred
@@ -45,7 +46,7 @@ def changed_table(table: Table, wanted: dict[str, Any], now: float) -> Table:
         raise validation(f"TimeToLive is active on a different AttributeName: current AttributeName is {current}")
     if enabled and current:
         raise validation("TimeToLive is already enabled")
-    if table.ttl_changed and now < table.ttl_changed + CHANGE_SECONDS_MIN:
+    if table.ttl_changed and is_recent(table.ttl_changed, now, CHANGE_SECONDS_MIN):
         raise validation("Time to live has been modified multiple times within a fixed interval")
     return msgspec.structs.replace(table, ttl_attribute=attribute if enabled else "", ttl_changed=now)
 

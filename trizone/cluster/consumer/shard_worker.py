@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults
 from trizone.cluster.consumer.term import Term
+from trizone.cluster.runtime.clock import may_delete_by_age
 from trizone.dynamo.triggers.batches import BATCH_BYTES_MAX, Outcome, Record, RecordBatch, batches, lanes
 from trizone.dynamo.triggers.cursor import FINISHED, OLDEST
 from trizone.dynamo.triggers.delivery import Delivery
@@ -86,7 +87,8 @@ class ShardWorker:
                     return
             seconds = min(WAIT_S, due_at - now)
             if self._window is not None:
-                if self._caught_up_ms >= (closes_ms := self._window.end_ms + LATE_RECORDS_MS):
+                closes_ms = self._window.end_ms + LATE_RECORDS_MS
+                if self._caught_up_ms and not self._window.earliest_ms <= self._caught_up_ms < closes_ms:
                     return
                 seconds = min(seconds, max(0, closes_ms - term.now_ms()) / 1000)
             if not self._caught_up_ms:
@@ -161,7 +163,8 @@ class ShardWorker:
         term, is_final = self._term, not delivery.records
         try:
             while not delivery.is_over:
-                if (failure := delivery.expire(term.now_ms())) is None:
+                failure = delivery.expire(term.now_ms()) if may_delete_by_age(term.clock) else None
+                if failure is None:
                     failure = await self._attempt(delivery)
                 if failure is not None:
                     await self._store_failure(failure)

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import orjson
 
+from trizone.dynamo.stored_times import SKEW_MAX_S
 from trizone.dynamo.triggers.batches import Outcome, Raised, Record, Returned
 from trizone.dynamo.triggers.failures import iso_time
 from trizone.dynamo.triggers.mappings import EventSourceMapping
@@ -24,6 +25,8 @@ class TumblingWindow:
         length_ms = mapping.tumbling_window_s * 1000
         start_ms = first.time_ms - first.time_ms % length_ms
         self.first, self.end_ms = first, start_ms + length_ms
+        self.earliest_ms = start_ms - SKEW_MAX_S * 1000
+        """An earlier time shows that a wrong clock has dated the window, which then ends."""
         self.is_too_large = False
         self._state: object = {}
         self._members = {
@@ -34,7 +37,7 @@ class TumblingWindow:
 
     def takes(self, record: Record) -> bool:
         """Whether this later record belongs to the window."""
-        return record.time_ms < self.end_ms and not self.is_too_large
+        return self.earliest_ms <= record.time_ms < self.end_ms and not self.is_too_large
 
     def members(self, *, is_final: bool) -> dict[str, Any]:
         """What an event has besides its records."""

@@ -25,3 +25,8 @@ def test_changes_wait_for_each_other() -> None:
     with pytest.raises(ApiError, match="multiple times within a fixed interval"):
         changed_table(off, ON, 1_000_001.0 + CHANGE_SECONDS_MIN)
     assert changed_table(off, {**ON, "AttributeName": "other"}, 1e7).ttl_attribute == "other"
+
+
+def test_a_change_that_a_wrong_clock_has_dated_blocks_no_other() -> None:
+    table = msgspec.structs.replace(TABLE, ttl_changed=100_000.0)
+    assert changed_table(table, {"Enabled": True, "AttributeName": "until"}, 10_000.0).ttl_changed == 10_000.0
