@@ -425,7 +425,9 @@ class StorageNode:
         reads = ReadHandler(
             self.load, self.feeds.regions, self.feeds.indexes, archive, self.stream_waits, self.searches
         )
-        writes = WriteHandler(clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes)
+        writes = WriteHandler(
+            clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes, self.upkeep.rewinding
+        )
         lazy, expects = self.registry if self._seams.lazy_partitions else None, self.splits.participants.expects
         dispatcher = Dispatcher(replicas.get, expects, reads, writes, space, clock, self.load, lazy)
         self._endpoints: Endpoints = Endpoints(

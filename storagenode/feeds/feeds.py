@@ -32,7 +32,7 @@ class Feeds:
         settings, clock, replicas = parts.settings, parts.clock, parts.replicas.__iter__
         self.loop = ReaderLoop(clock, replicas, requests, report, is_busy)
         self.indexes = Propagation(self.loop, clock, requests)
-        self.regions = Regions(self.loop, clock, settings.region_retention)
+        self.regions = Regions(self.loop, clock, settings.region_retention, parts.topology)
         trimming = partial(open_trimming, clock, is_low_on_space)
         self.loop.register(STREAM, Consumer(trimming, retention=settings.stream_retention))
         self.rollover = ShardRollover(

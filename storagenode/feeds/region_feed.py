@@ -48,6 +48,7 @@ class RegionFeed(Feed):
         self._confirmed = reader.position
         self._replicator, self._held_until = 0, 0.0
         self._poll: _LongPoll | None = None
+        self._is_overdue = False
 
     @property
     def confirmed(self) -> int:
@@ -99,8 +100,14 @@ class RegionFeed(Feed):
             poll.timer = asyncio.get_running_loop().call_later(poll.wait_ms / 1000, self._answer)
 
     def expire(self, before_ms: int) -> bytes | None:
-        """Cuts the region off if its backlog is older than the retention."""
-        if not 0 < reads.oldest_change_ms(self.hosted.store, self.reader.position) < before_ms:
+        """Cuts the region off if its backlog is older than the retention in two checks in a row.
+
+        A jump of the calendar makes even the changes under way look old, but those arrive before the second check.
+        """
+        oldest_ms = reads.oldest_change_ms(self.hosted.store, self.reader.position, int(self._clock.wall() * 1000))
+        was_overdue = self._is_overdue
+        self._is_overdue = 0 < oldest_ms < before_ms
+        if not (was_overdue and self._is_overdue):
             return None
         region = region_of(self._table, self._number)
         _log.error("partition %d cuts off region %s, which is too far behind", self.hosted.partition_id, region)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
+from trizone.cluster.runtime.clock import Clock, Trust
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import OWN, RETURNED, is_global, receiving_regions
@@ -36,7 +39,8 @@ class _LeaderState:
 class Regions:
     """Serves replicators for all partitions. `retention`: seconds that undelivered changes are kept."""
 
-    def __init__(self, loop: ReaderLoop, clock: Clock, retention: float) -> None:
+    def __init__(self, loop: ReaderLoop, clock: Clock, retention: float, topology: Callable[[], Topology]) -> None:
+        self._topology = topology
         self._loop = loop
         self._clock = clock
         self._led: WeakKeyDictionary[HostedReplica, _LeaderState] = WeakKeyDictionary()
@@ -85,9 +89,9 @@ class Regions:
         led, partition = self._of(hosted), hosted.partition
         now_ms = int(self._clock.wall() * 1000)
         stamp = make_stamp(min(request.settle_ms, now_ms), 0)
-        settles = request.settle_ms and not partition.readers.span.end
+        settles = request.settle_ms and not partition.readers.span.end and self._clock.trust() >= Trust.HELD
         if settles and stamp > partition.applied.stamp and led.clock_at <= partition.applied.position:
-            partition.items.observe_stamp(stamp)
+            partition.items.clock.observe_stamp(stamp)
             led.clock_at = hosted.propose(encode_clock(stamp))
         return reads.state_of(hosted.store, partition.readers, request.number, request.taken)
 
@@ -99,8 +103,11 @@ class Regions:
             present = {replica.number for replica in receiving_regions(table)}
             numbers = frozenset({OWN, RETURNED} | present)
         found, led.tombstones_through = reads.old_tombstones(
-            hosted.store, led.tombstones_through, request.stamp, numbers
+            hosted.store, led.tombstones_through, request.stamp, numbers, request.position
         )
         if found:
+            clock, highest = hosted.partition.items.clock, max(tombstone.stamp for tombstone in found)
+            if highest > clock.floor and (clock.has_stamps_ahead or self._topology().enabled(Feature.AGREED_TIME)):
+                hosted.payloads.append(clock.raise_floor(highest))
             hosted.propose(encode_tombstones(found))
         return storage_pb2.WriteReply(dropped=len(found), more=bool(led.tombstones_through))

@@ -16,10 +16,12 @@ from trizone.storagenode.state.changes.stream_shards import (
     FIRST,
     ShardsCommand,
     encode_shards,
+    find_shard,
     newest_shard,
     shards_from,
 )
-from trizone.storagenode.state.changes.streams import has_changes
+from trizone.storagenode.state.changes.streams import has_changes, place_of_time
+from trizone.storagenode.state.clock_history import is_future
 from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.store import Store
 
@@ -75,12 +77,24 @@ class ShardRollover:
 def due(
     store: Store, stream: TableStream, known: StreamRange, now: float, lifetime: float, retention: float
 ) -> ShardsCommand | None:
-    """What to propose for a stream at `now`, if anything. Raises CorruptItem."""
+    """What to propose for a stream at `now`, if anything. Raises CorruptItem.
+
+    Shards' names must rise, so after a wrong clock they lie in the future. Such shards age by their records instead.
+    """
     newest, now_ms = newest_shard(store, stream.label), int(now * 1000)
-    closes = not known.end and now_ms - (newest or stream.enabled_ms) > lifetime * 1000
+    opened_ms, oldest_ms = newest or stream.enabled_ms, int(max(-1, now_ms - lifetime * 1000))
+    is_old = opened_ms < oldest_ms
+    if is_future(opened_ms, now_ms) and (current := find_shard(store, stream.label, known, newest)):
+        low, high = current.first + 1, store.applied().position + 1
+        is_old = known.trimmed >= low or place_of_time(store, low, high, oldest_ms, now_ms) > low
     expired = []
     for shard, child in pairwise(shards_from(store, stream.label, known, FIRST, EXPIRED_MAX + 1)):
-        if child.shard > now_ms - retention * 1000 or has_changes(store, known.trimmed + 1, shard.end):
+        if is_future(child.shard, now_ms):
+            is_retained = known.trimmed < shard.end
+        else:
+            is_retained = child.shard > now_ms - retention * 1000
+        if is_retained or has_changes(store, known.trimmed + 1, shard.end):
             break
         expired.append(shard.shard)
-    return ShardsCommand(stream.label, now_ms if closes else 0, newest, tuple(expired)) if closes or expired else None
+    opens = max(now_ms, opened_ms + 1) if is_old and not known.end else 0
+    return ShardsCommand(stream.label, opens, newest, tuple(expired)) if opens or expired else None

@@ -21,17 +21,24 @@ LOW_SPACE_RETENTION_SECONDS: Final = 60.0
 class StreamTrimming(Feed):
     """Trims one stream of one partition."""
 
+    def __init__(self, hosted: HostedReplica, reader: Reader, clock: Clock) -> None:
+        super().__init__(hosted, reader)
+        self._clock = clock
+
     def expire(self, before_ms: int) -> bytes | None:
         """The entry that trims the records written before this time."""
         known = self.hosted.partition.readers.streams[self.reader.id]
-        position = trimmed_before(self.hosted.store, known, before_ms, keep=self._lists_shards(before_ms))
+        now_ms = int(self._clock.wall() * 1000)
+        keep = self._lists_shards(before_ms, now_ms)
+        position = trimmed_before(self.hosted.store, known, before_ms, now_ms, keep=keep)
         return encode_read({self.reader.name: position}) if position else None
 
-    def _lists_shards(self, before_ms: int) -> bool:
+    def _lists_shards(self, before_ms: int, now_ms: int) -> bool:
         """Whether a stream that has ended here has shards that readers must still find, even if they are empty."""
         readers = self.hosted.partition.readers
         if 0 < readers.span.end == readers.streams[self.reader.id].end:
-            return readers.span.end_ms > before_ms
+            history = self.hosted.partition.items.clock.history
+            return history.ages_from(readers.span.end, readers.span.end_ms, now_ms) > before_ms
         schema, label = self.hosted.partition.applied_schema, self.reader.id
         stream = None if schema is None else stream_of(schema, label)
         return (
@@ -45,8 +52,7 @@ class DestinationTrimming(StreamTrimming):
     def __init__(
         self, hosted: HostedReplica, reader: Reader, clock: Clock, is_low_on_space: Callable[[HostedReplica], bool]
     ) -> None:
-        super().__init__(hosted, reader)
-        self._clock = clock
+        super().__init__(hosted, reader, clock)
         self._is_low_on_space = is_low_on_space
 
     def expire(self, before_ms: int) -> bytes | None:
@@ -64,4 +70,4 @@ def open_trimming(
     """The feed for a stream of either kind."""
     if reader.id.startswith(KINESIS_LABEL):
         return DestinationTrimming(hosted, reader, clock, is_low_on_space)
-    return StreamTrimming(hosted, reader)
+    return StreamTrimming(hosted, reader, clock)

@@ -26,6 +26,7 @@ from trizone.storagenode.state.commands.encrypted import decrypt_payload
 from trizone.storagenode.state.partition import Propose, Repeat
 from trizone.storagenode.state.writes.deduplication import reply_from
 from trizone.storagenode.storage.errors import StoreError
+from trizone.storagenode.upkeep.rewinding import Rewinding
 
 ENTRY_BYTES = 512
 """The memory that an entry in flight takes besides its payload."""
@@ -46,7 +47,9 @@ class WriteHandler:
         pressure: Pressure,
         find: Callable[[int], HostedReplica | None],
         unflushed_bytes: Callable[[], int],
+        rewinding: Rewinding,
     ) -> None:
+        self._rewinding = rewinding
         self._find = find
         self._clock = clock
         self._tasks = tasks
@@ -83,8 +86,9 @@ class WriteHandler:
             responder.refuse(refusal)
             return False
         wall_ms = int(self._clock.wall() * 1000)
+        self._rewinding.check(hosted, wall_ms)
         position = hosted.next_position
-        decision = hosted.partition.decide(request, wall_ms, position, responder.first)
+        decision = hosted.partition.decide(request, wall_ms, position, responder.first, self._rewinding.is_enabled)
         responder = responder_for_part(decision.calls, responder, defer)
         if isinstance(decision, Propose):
             hosted.payloads.append(decision.payload)

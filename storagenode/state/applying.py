@@ -14,6 +14,8 @@ from functools import partial
 from math import inf
 from typing import Final
 
+from msgspec.structs import replace
+
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change, encode_touch
 from trizone.dynamo.codec import stamp_milliseconds
@@ -23,6 +25,14 @@ from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state import expiry as expiries
 from trizone.storagenode.state.changes import stream_shards
 from trizone.storagenode.state.changes.readers import ChangeReaders
+from trizone.storagenode.state.clock_history import (
+    ClockHistory,
+    FloorCommand,
+    Rewind,
+    RewindCommand,
+    saved,
+    stamped_above,
+)
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.encrypted import ENCRYPTED, decrypt_payload
 from trizone.storagenode.state.commands.indexes import IndexWriteCommand, ReadCommand, TouchCommand
@@ -51,7 +61,7 @@ LAST_DELETE: Final = b"last delete"
 """The name of the row that holds the position of the partition's last delete: a missing item's version."""
 
 _POSITION = struct.Struct("<Q")
-_AFTER_SEAL: Final = (commands.SchemaCommand, ReadCommand, stream_shards.ShardsCommand, CutOffCommand)
+_AFTER_SEAL: Final = (commands.SchemaCommand, ReadCommand, stream_shards.ShardsCommand, CutOffCommand, RewindCommand)
 """The commands that a sealed partition still applies. They change only named rows and change rows."""
 
 
@@ -77,6 +87,7 @@ class WriteBatchBuilder:
         expiry: Expiry | None,
         schema: Table | None,
         lineage: Lineage,
+        history: ClockHistory,
     ) -> None:
         """Start from the applied state, which all arguments describe."""
         before = store.applied()
@@ -90,6 +101,7 @@ class WriteBatchBuilder:
         self.readers = readers
         self.expiry = expiry
         self.lineage = lineage
+        self.history = history
         self.sources: dict[int, int] = {}  # source of index rows → its last applied position
         self.regional: dict[SourcePartition, int] = {}  # source in another region → its last applied position
         self._is_global = is_global(schema)
@@ -98,7 +110,7 @@ class WriteBatchBuilder:
         self._changes: list[tuple[int, Callable[[], bytes]]] = []  # positions, and lazy encoders of change rows
         self._last_entry: Entry | None = None
         self._was_sealed = lineage.seal is not None
-        # The running values for `Applied`: the highest stamp, the item count and bytes, and the local indexes' counts.
+        # The running values for `Applied`: the clock's stamp, the item count and bytes, and the local indexes' counts.
         self._stamp, self._items, self._size = before.stamp, before.items, before.size
         self._indexes = before.indexes
 
@@ -130,7 +142,7 @@ class WriteBatchBuilder:
                 self._stamp = max(self._stamp, command.stamp)
                 for key, stored, old_size in command.rows:
                     self._write(key, stored, old_size, position)
-                self._tokens.add(command, position)
+                self._tokens.add(command, position, self.history)
                 ids = [command.shared_id] if command.shared_id else command.operation_ids
                 self._add_ids(ids + command.tagged_ids, position)  # in this order, no id outlives its tagged one
                 return 0
@@ -167,6 +179,20 @@ class WriteBatchBuilder:
             case RegionalCommand() | TombstonesCommand() | ClockCommand() | CutOffCommand():
                 self._add_region_command(command, position)
                 return 0
+            case RewindCommand() | FloorCommand():
+                self._add_clock_command(command, position)
+                return 0
+
+    def _add_clock_command(self, command: RewindCommand | FloorCommand, position: int) -> None:
+        if isinstance(command, FloorCommand):
+            self.history = saved(replace(self.history, floor=max(self.history.floor, command.stamp)), self.batch)
+            return
+        from_ms = stamp_milliseconds(self._stamp)
+        if (seal := self.lineage.seal) is None:
+            self._stamp = codec.make_stamp(command.to_ms, 0)
+        else:  # replicas derive the children at different times, and each must find the same stamp
+            from_ms = max(from_ms, seal.wall_ms)
+        self.history = saved(self.history.with_rewind(Rewind(position, from_ms, command.to_ms)), self.batch)
 
     def _add_ids(self, operation_ids: list[int], position: int) -> None:
         self.ids += operation_ids
@@ -209,10 +235,19 @@ class WriteBatchBuilder:
 
     def _delete_tombstone(self, tombstone: Tombstone) -> None:
         """Delete a tombstone, unless the item has been written or deleted since."""
-        key = layout.tombstone_key(tombstone.key)
-        stored = self.batch.rows[key] if key in self.batch.rows else self._store.row(key)
+        stored = self._current_tombstone(tombstone.key)
         if stored and codec.header_of(stored).stamp == tombstone.stamp:
-            self.batch.rows[key] = None
+            self.batch.rows[layout.tombstone_key(tombstone.key)] = None
+
+    def _current_tombstone(self, key: bytes) -> bytes | None:
+        row = layout.tombstone_key(key)
+        return self.batch.rows[row] if row in self.batch.rows else self._store.row(row)
+
+    def _above_replaced(self, key: bytes, written: bytes) -> bytes:
+        """Return this region's write with a stamp that beats what it replaces. Raises StoreBroken."""
+        if tombstone := self._current_tombstone(key):
+            _check_replaced(key, tombstone)
+        return stamped_above(key, written, self._current_item(key), tombstone, self.history.floor)
 
     def _add_index_command(self, command: IndexWriteCommand | ReadCommand | TouchCommand, position: int) -> None:
         match command:
@@ -264,10 +299,7 @@ class WriteBatchBuilder:
         stored = self._store.get(key)
         if stored is None:
             return b""
-        try:
-            codec.opened(key, stored)
-        except codec.CorruptItem as error:
-            raise StoreBroken(f"an item that a write replaces is damaged: {error}") from error
+        _check_replaced(key, stored)
         return stored
 
     def _write(self, key: bytes, written: bytes, old_size: int, position: int, local_stamp: int = 0) -> None:
@@ -276,6 +308,15 @@ class WriteBatchBuilder:
         `old_size` is 0 if the item did not exist. `local_stamp` is set for a write from another region, which carries
         that region's stamp: it is this partition's clock when it accepted the write.
         """
+        flags, size, stamp = codec.summary_of(written)
+        if not local_stamp:
+            if stamp > self._stamp:
+                self._stamp = stamp
+            if self._is_global and self.history.has_stamps_ahead:
+                written = self._above_replaced(key, written)
+                local_stamp = stamp
+        elif stamp > local_stamp and not self.history.has_stamps_ahead:
+            self.history = saved(replace(self.history, has_stamps_ahead=True), self.batch)
         # Unless it is needed now or this batch has written it, the old item is read only if its change row is kept.
         needs_old = self.expiry is not None or self.local is not None or key in self.batch.items
         before = self._current_item(key) if needs_old else b""
@@ -284,7 +325,6 @@ class WriteBatchBuilder:
             self._changes.append((position, encode))
         if self.expiry is not None:
             self.expiry.moved(self.batch, key, before, written)
-        flags, size, stamp = codec.summary_of(written)
         is_delete = bool(flags & codec.TOMBSTONE)
         stored = None if is_delete else written
         if self.local is not None:
@@ -294,8 +334,6 @@ class WriteBatchBuilder:
             self.batch.rows[layout.tombstone_key(key)] = written if is_delete else None
         self._items += (not is_delete) - (old_size > 0)
         self._size += size - old_size
-        if stamp > self._stamp:
-            self._stamp = stamp
         if is_delete:
             self.last_delete = position
             self.batch.meta[LAST_DELETE] = _POSITION.pack(position)
@@ -317,6 +355,13 @@ class WriteBatchBuilder:
             self.batch.applied = Applied(last.position, last.epoch, self._stamp, self._items, self._size, self._indexes)
         self.batch.set_operation_ids(stamp_milliseconds(self.batch.applied.stamp), self.ids, self._positions)
         return self.batch
+
+
+def _check_replaced(key: bytes, stored: bytes) -> None:
+    try:
+        codec.opened(key, stored)
+    except codec.CorruptItem as error:
+        raise StoreBroken(f"an item that a write replaces is damaged: {error}") from error
 
 
 def _committed_item(key: bytes, mark: Mark, stamp: int, position: int) -> bytes:

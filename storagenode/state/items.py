@@ -8,19 +8,21 @@ from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.writes import ItemWrite
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import capacity, codec
-from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.errors import ApiError, item_collection_too_large, transaction_conflict
 from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table
+from trizone.storagenode.state.clock_history import stamped_above
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.indexes import Indexed, IndexEntries, LocalIndexes, vector_write_bytes, write_units
+from trizone.storagenode.state.partition_clock import PartitionClock
 from trizone.storagenode.state.transactions.marks import Marks
 from trizone.storagenode.state.writes.evaluation import Changed, OldItem, Refused, decide_write
 from trizone.storagenode.state.writes.item_collections import ItemCollections
 from trizone.storagenode.state.writes.metering import CONDITION_FAILED, UNMETERED
 from trizone.storagenode.state.writes.results import Write
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.store import StoreRows
 
 _MISSING = OldItem(None, 0)
@@ -37,7 +39,7 @@ class Items:
         self.collections = ItemCollections(store, self.in_flight, item_collection_bytes_max)
         self._rows: InFlight[bytes, bytes | None] = self.in_flight.new_map()
         self._tombstones: InFlight[bytes, bytes] = self.in_flight.new_map()
-        self._last_stamp = store.applied().stamp
+        self.clock = PartitionClock(store)
         self.set_schema(None, None)
 
     def set_schema(self, schema: Table | None, local: LocalIndexes | None) -> None:
@@ -131,28 +133,28 @@ class Items:
     def put_in_flight(
         self, key: bytes, changed: Changed, growth: int, stamp: int, position: int, flags: int = 0, origin: int = 0
     ) -> bytes:
-        """Record the item's change by the entry at `position`. Returns the bytes or tombstone to store.
+        """Record the item's change by the entry at `position`. Returns the bytes or tombstone to log.
 
         `origin`: the number of the region that the change is from.
         """
         if changed.body is None:
             flags |= codec.TOMBSTONE
-        stored = codec.encode(key, changed.body or b"", (flags, origin, changed.size, stamp, position))
+        stored = logged = codec.encode(key, changed.body or b"", (flags, origin, changed.size, stamp, position))
+        if self._keeps_tombstones and self.clock.has_stamps_ahead and not origin:
+            stored = self._as_applied(key, logged)
         self._rows[key] = (position, None if changed.body is None else stored)
         if changed.body is None and self._keeps_tombstones:
             self._tombstones.put(key, position, stored)
         if self.local_indexes is not None:
             self.collections.change(key, growth, position)
-        return stored
+        return logged
 
-    def next_stamp(self, wall_ms: int) -> int:
-        """A hybrid-logical-clock stamp above the clock's and above every stamp that this partition has seen."""
-        self._last_stamp = max(make_stamp(wall_ms, 0), self._last_stamp + 1)
-        return self._last_stamp
-
-    def observe_stamp(self, stamp: int) -> None:
-        """Advance the clock so that later stamps exceed this one."""
-        self._last_stamp = max(self._last_stamp, stamp)
+    def _as_applied(self, key: bytes, written: bytes) -> bytes:
+        """Return a global table's own write with the stamp that it gets when it is applied."""
+        try:
+            return stamped_above(key, written, self.current(key)[0].stored, self.tombstone(key), self.clock.floor)
+        except DAMAGE:  # staging must not fail halfway, and applying the entry meets the same damage
+            return written
 
     def put_row_in_flight(self, key: bytes, stored: bytes | None, position: int) -> None:
         """Record an encoded row of a global index, or its deletion, by the entry at `position`."""

@@ -96,15 +96,23 @@ class PartitionMachine:
 
     @property
     def applied(self) -> Applied:
-        """How far the log is applied, with the counts and the highest stamp of the applied state."""
+        """How far the log is applied, with the counts and the clock of the applied state."""
         return self._store.applied()
 
     # --- writes, on the leader ---
 
-    def decide(self, request: storage_pb2.Request, wall_ms: int, position: int, first: int = 0) -> Decision:
+    def decide(
+        self,
+        request: storage_pb2.Request,
+        wall_ms: int,
+        position: int,
+        first: int = 0,
+        takes_future: Callable[[], bool] = lambda: False,
+    ) -> Decision:
         """Evaluate a write request's calls from index `first` on, as many as share one decision.
 
         The caller must propose a proposal immediately, at `position`. Raises CorruptItem for a damaged row.
+        `takes_future` says whether all replicas can hold another region's stamps from the future.
         """
         match request.WhichOneof("operation"):
             case "finish":
@@ -114,7 +122,7 @@ class PartitionMachine:
             case "index_write":
                 return self._index_rows.decide(request.index_write, position)
             case "regional_write":
-                return self._regional.decide(request.regional_write, wall_ms, position)
+                return self._regional.decide(request.regional_write, wall_ms, position, takes_future())
             case "evaluate":
                 return journal_writes.evaluate(self.items, request, self._applied_schema)
         if self.schema is not None and self.schema.journal is not None:
@@ -134,7 +142,7 @@ class PartitionMachine:
         if time is None or not is_expired(time, wall_ms // 1000):
             return None
         deleted = Changed(None, 0, b"")
-        growth, stamp = self.items.charge_promised(key, old, deleted), self.items.next_stamp(wall_ms)
+        growth, stamp = self.items.charge_promised(key, old, deleted), self.items.clock.next_stamp(wall_ms)
         stored = self.items.put_in_flight(key, deleted, growth, stamp, position, codec.WRITTEN_BY_SERVICE)
         reply = storage_pb2.WriteReply(old_size=old.size)
         return Propose(commands.encode_write(0, key, stored, old.size, reply.SerializeToString()), reply)
@@ -147,6 +155,7 @@ class PartitionMachine:
     def abandon(self) -> None:
         """Discard the changes in flight after losing leadership. Their entries may still commit."""
         self.items.in_flight.abandon()
+        self.items.clock.abandon()
         self.deduplication.unwritten.clear()
         self._set_schema(self._applied_schema, self._applied_local)
 
@@ -166,6 +175,7 @@ class PartitionMachine:
             self.expiry,
             self._applied_schema,
             self.lineage,
+            self.items.clock.history,
         )
         before = builder.batch.applied.position
         assert entries[0].position == before + 1, "an entry is skipped or applied twice"
@@ -208,7 +218,7 @@ class PartitionMachine:
         self.readers, self.expiry = builder.readers, builder.expiry
         if builder.lineage.seal is not None:
             self.lineage, self.split = builder.lineage, builder.lineage.seal.split
-        self.items.observe_stamp(builder.batch.applied.stamp)
+        self.items.clock.follow(builder.batch.applied, builder.history)
         if builder.schema is not None:
             self._applied_schema, self._applied_local = builder.schema, builder.local
             if self.schema is None or self.schema.schema_version < builder.schema.schema_version:

@@ -36,7 +36,7 @@ from trizone.storagenode.state.writes.evaluation import Changed
 from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 AHEAD: Final = "RegionalChangeAhead"
-"""The failure type for a change that is too far ahead of this node's clock."""
+"""The failure type for a change that is too far ahead of this node's clock, before `Feature.AGREED_TIME`."""
 LATE_MS_MAX: Final = 60_000
 """The maximum age of rows from a comparison. Tombstones stay for longer than this after every region has them."""
 
@@ -82,7 +82,9 @@ class Regional:
         header = codec.header_of(stored)
         return Version(header.stamp, region_of(table, header.origin))
 
-    def decide(self, write: storage_pb2.RegionalWrite, wall_ms: int, position: int) -> Propose | Answer:
+    def decide(
+        self, write: storage_pb2.RegionalWrite, wall_ms: int, position: int, takes_future: bool
+    ) -> Propose | Answer:
         """Evaluate another region's changes, and return an entry to propose at `position`, or an answer alone.
 
         The reply's `taken` is the source position up to which all rows were accepted. A row whose item is locked by a
@@ -100,13 +102,13 @@ class Regional:
             depends_on, accepted = self._in_flight.get(source) or (0, self.taken(source))
             if write.position <= accepted:
                 return Answer(storage_pb2.WriteReply(taken=write.position), depends_on)
-        if not write.from_journal and (error := _request_error(write, table, wall_ms)) is not None:
+        if not write.from_journal and (error := _request_error(write, table, wall_ms, takes_future)) is not None:
             return Answer(failure_of(error), 0)
         rows = [row for row in write.rows if not write.position or row.position > accepted]
         if write.from_journal:
             outcome = _Outcome([self._accept_ordered(row, table, wall_ms, position) for row in rows])
         else:
-            outcome = self._resolve(rows, table, position)
+            outcome = self._resolve(rows, table, wall_ms, position)
         taken = write.position
         if outcome.blocked_at:
             taken = max(accepted, outcome.blocked_at - 1)
@@ -115,10 +117,10 @@ class Regional:
             return Answer(reply, depends_on)
         if write.position:
             self._in_flight.put(source, position, taken)
-        clock = self._items.next_stamp(wall_ms)
+        clock = self._items.clock.next_stamp(wall_ms)
         return Propose(encode_regional(source, taken, clock, outcome.rows), reply)
 
-    def _resolve(self, rows: list[storage_pb2.RegionalRow], table: Table, position: int) -> _Outcome:
+    def _resolve(self, rows: list[storage_pb2.RegionalRow], table: Table, wall_ms: int, position: int) -> _Outcome:
         """Put the winning rows in flight, in order, up to the first that a transaction blocks.
 
         A blocked row from a comparison is only skipped.
@@ -136,7 +138,15 @@ class Regional:
                 outcome.lost += version != local  # an equal version is a duplicate, not a conflict
                 continue
             outcome.rows.append(self._accept_row(row, table, position))
+            self._observe(row.stamp, wall_ms)
         return outcome
+
+    def _observe(self, stamp: int, wall_ms: int) -> None:
+        """Make later writes beat an accepted stamp: all of them, or only its item's if it is from the future."""
+        if _is_ahead(stamp, wall_ms):
+            self._items.clock.has_stamps_ahead = True
+        else:
+            self._items.clock.observe_stamp(stamp)
 
     def _accept_row(self, row: storage_pb2.RegionalRow, table: Table, position: int) -> RegionalRow:
         """Charge a winning row and put it in flight, with the stamp and region of its original write."""
@@ -145,7 +155,6 @@ class Regional:
         (old, _), changed = self._items.current(row.key), _change(row)
         growth = self._items.charge_promised(row.key, old, changed)
         stored = self._items.put_in_flight(row.key, changed, growth, row.stamp, position, 0, number)
-        self._items.observe_stamp(row.stamp)
         return RegionalRow(row.key, stored, old.size)
 
     def _accept_ordered(self, row: storage_pb2.RegionalRow, table: Table, wall_ms: int, position: int) -> RegionalRow:
@@ -153,7 +162,7 @@ class Regional:
         (old, _), changed = self._items.current(row.key), _change(row)
         if row.region != table.region:  # its own region has paid when it evaluated the write
             self._items.charge_promised(row.key, old, changed)
-        stored = self._items.put_in_flight(row.key, changed, 0, self._items.next_stamp(wall_ms), position)
+        stored = self._items.put_in_flight(row.key, changed, 0, self._items.clock.next_stamp(wall_ms), position)
         return RegionalRow(row.key, stored, old.size)
 
     def applied(self, positions: Mapping[SourcePartition, int]) -> None:
@@ -165,14 +174,18 @@ def _change(row: storage_pb2.RegionalRow) -> Changed:
     return Changed(None, 0, b"") if row.deleted else Changed(row.body, row.size, b"")
 
 
-def _request_error(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int) -> ApiError | None:
+def _is_ahead(stamp: int, wall_ms: int) -> bool:
+    return stamp_milliseconds(stamp) > wall_ms + AHEAD_MS_MAX
+
+
+def _request_error(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int, takes_future: bool) -> ApiError | None:
     """Return the reason to reject the whole request, if any."""
-    if not write.position and wall_ms - write.read_ms > LATE_MS_MAX:
-        return internal("The rows were read too long ago")
+    if not write.position and abs(wall_ms - write.read_ms) > LATE_MS_MAX:
+        return internal("The rows were read too long ago, or the regions' clocks differ")
     for row in write.rows:
         if number_of(table, row.region) is None:
             return internal(f"Region {row.region} is not known here yet")
-        if stamp_milliseconds(row.stamp) > wall_ms + AHEAD_MS_MAX:
+        if not takes_future and _is_ahead(row.stamp, wall_ms):
             ahead = (stamp_milliseconds(row.stamp) - wall_ms) / 1000
             return ApiError(AHEAD, f"A change of region {row.region} is {ahead:.0f} s ahead of the clock here")
     return None

@@ -18,12 +18,12 @@ class IndexCount(NamedTuple):
 
 
 class Applied(msgspec.Struct, frozen=True):
-    """The applied log position, with the highest stamp and the counts at that position."""
+    """The applied log position, with the partition's clock and the counts at that position."""
 
     position: int = 0
     epoch: int = 0
     stamp: int = 0
-    """The highest stamp that this partition ever applied."""
+    """The partition's clock: its highest stamp since the last rewind (`state/clock_history.py`)."""
     items: int = 0
     size: int = 0
     """In DynamoDB's bytes."""

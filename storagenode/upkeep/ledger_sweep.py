@@ -22,6 +22,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import next_key
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state.clock_history import ClockHistory
 from trizone.storagenode.storage.errors import DAMAGE
 
 SLICE_ROWS = 256
@@ -70,8 +71,8 @@ class LedgerSweep:
             walk.start = next_key(rows[-1][0])
         else:
             walk.start, walk.not_before = b"", now + WALK_SECONDS
-        oldest = codec.make_stamp(int(self._clock.wall() * 1000) - ledger.ROW_MS, 0)
-        expired = [stored for _, stored in rows if codec.summary_of(stored)[2] < oldest]
+        history, now_ms = hosted.partition.items.clock.history, int(self._clock.wall() * 1000)
+        expired = [stored for _, stored in rows if _written_ms(stored, history, now_ms) < now_ms - ledger.ROW_MS]
         return [row for stored in expired if (row := row_of(codec.body_of(stored))) is not None]
 
     async def delete(self, hosted: HostedReplica, rows: list[Row]) -> None:
@@ -112,6 +113,12 @@ class LedgerSweep:
             _log.debug("an expired row of the ledger stays for now: %s", error)
             return False
         return True
+
+
+def _written_ms(stored: bytes, history: ClockHistory, now_ms: int) -> int:
+    """Return the time from which a row ages."""
+    time_ms = codec.stamp_milliseconds(codec.summary_of(stored)[2])
+    return history.ages_from(codec.header_of(stored).position, time_ms, now_ms) if history.rewinds else time_ms
 
 
 def _deletion_id(row: Row) -> int:

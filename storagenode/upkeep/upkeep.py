@@ -14,6 +14,7 @@ from trizone.storagenode.upkeep.checkpointing import Checkpointing
 from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.restoring import restore_postponed
+from trizone.storagenode.upkeep.rewinding import Rewinding
 from trizone.storagenode.upkeep.scrub import Scrub
 from trizone.storagenode.upkeep.settling import TransactionResolver
 from trizone.storagenode.upkeep.ttl import TimeToLive
@@ -30,8 +31,9 @@ class NodeUpkeep:
         self.settling = TransactionResolver(parts, calls)
         self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval)
         self.locking = Locking(parts, snapshots.installer)
+        self.rewinding = Rewinding(parts)
         self.loops = [self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run]
-        self.loops.append(partial(restore_postponed, parts, snapshots.copier))
+        self.loops += [self.rewinding.run, partial(restore_postponed, parts, snapshots.copier)]
         if not parts.settings.ephemeral:
             checkpointing = Checkpointing(parts, schedule)
             self.loops += [checkpointing.run_checks, checkpointing.run_syncs]

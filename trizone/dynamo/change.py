@@ -2,9 +2,9 @@
 
 Version 1 is little-endian and starts with the CRC-32 of the rest (4 bytes), version (1) and kind (1). A change
 continues with the lengths of key (2) and old item (4), then the key, old item and new item in the format of
-`dynamo.codec`. A missing old item is empty, and a deleted item is a tombstone. A change from another region has the
-partition clock's stamp at its arrival (8) before the lengths. A touch has the id of the index's table (8), then the
-length (2) and bytes of each key. A number never changes its meaning.
+`dynamo.codec`. A missing old item is empty, and a deleted item is a tombstone. A change whose stamp may differ from the
+partition's clock, as another region's does, has that clock (8) before the lengths. A touch has the id of the index's
+table (8), then the length (2) and bytes of each key. A number never changes its meaning.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ class Change(NamedTuple):
     after: bytes
     """A tombstone if the item was deleted."""
     taken: int = 0
-    """The partition clock's stamp when the change arrived from another region; 0 for a local write."""
+    """The partition clock's stamp at the change; 0 if the write itself carries that."""
 
     @property
     def clock(self) -> int:
-        """The partition's clock at the change. Unlike stamps from other regions, it increases with log positions."""
+        """The partition's clock at the change. It rises with log positions, unless a wrong clock is set back."""
         return self.taken or header_of(self.after).stamp
 
 

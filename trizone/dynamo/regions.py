@@ -22,7 +22,7 @@ RETURNED: Final = 1
 FIRST_OTHER: Final = 2
 
 AHEAD_MS_MAX: Final = 60_000
-"""A change stamped further ahead of the local clock is not applied, because one of the clocks must be wrong."""
+"""A change stamped further ahead of the local clock does not advance that clock, because one of them must be wrong."""
 
 REQUEST_S: Final = 30.0
 """How long a caller waits for another region's answer. An older request changes nothing."""

@@ -8,7 +8,8 @@ comparison of regions (compare.py) may have read an item before its delete, and 
 A table's `receiving_regions` are its other regions, except those that are leaving or have left.
 
 An idle partition would hold the horizon back. So requests carry a wall time, `settle_ms`, above which the partition
-must stamp all later writes.
+must stamp all later writes. A partition whose wrong clock is set back breaks that promise. So a horizon covers only the
+tombstones that existed before it was computed, and only as far as the newest horizon confirms it.
 
 The horizon does not cover *orphans*, the tombstones from removed regions, whose writes may have reached only some
 regions. Those are deleted once the table has compared equal with all other regions, or no other region is left.
@@ -20,11 +21,11 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.requests.call import Call
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.regions import is_global, receiving_regions, replica_of
@@ -40,6 +41,22 @@ SLICES_MAX: Final = 1_000
 """Maximum delete requests per partition and round. The next round continues from there."""
 
 _log = logging.getLogger(__name__)
+
+
+class _Settled(NamedTuple):
+    """This region's settled stamp for each other region, and the applied position of each partition."""
+
+    stamps: dict[str, int]
+    positions: dict[int, int]
+    has_tombstones: bool
+
+
+class _Recorded(NamedTuple):
+    """A horizon, with the boot time and the partitions' positions before it was computed."""
+
+    at: float
+    stamp: int
+    positions: dict[int, int]
 
 
 class HorizonCaller(Protocol):
@@ -85,8 +102,8 @@ class Horizon:
         self._clock = clock
         self._retention_s = retention_s
         self._has_compared_equal = has_compared_equal
-        # By table id: the horizons that are still waiting out the retention, as (boot time, stamp), oldest first.
-        self._horizons: dict[int, deque[tuple[float, int]]] = {}
+        # By table id: the horizons that are still waiting out the retention, oldest first.
+        self._horizons: dict[int, deque[_Recorded]] = {}
 
     @property
     def interval_s(self) -> float:
@@ -97,7 +114,7 @@ class Horizon:
         """Serve `Regions/Horizon`: report this region's settled stamp for each other region."""
         try:
             table = named_table(self._catalog.topology, self._region, request.table)
-            settled, _ = await self._settled_here(table, request.settle_ms)
+            settled = (await self._settled_here(table, request.settle_ms)).stamps
         except (NotInRegionError, ApiError) as error:
             return regions_pb2.HorizonReply(error=str(error))
         return regions_pb2.HorizonReply(
@@ -106,6 +123,8 @@ class Horizon:
 
     async def round(self) -> None:
         """Collect the tombstones of every eventually consistent global table. A failed one waits for the next round."""
+        if not may_delete_by_age(self._clock):
+            return
         for table in filter(is_global, self._catalog.global_tables()):  # false for strongly consistent ones
             try:
                 await self._collect(table)
@@ -117,19 +136,18 @@ class Horizon:
         now = self._clock.boottime()
         # A partition that has applied a later stamp needs no log entry to settle, so a past time spares the busy ones.
         settle_ms = int((self._clock.wall() - self._retention_s / 2) * 1000)
-        _, has_tombstones = await self._settled_here(table, 0)  # 0 only asks, and advances no partition's clock
-        if not has_tombstones:
+        before = await self._settled_here(table, 0)  # 0 only asks, and advances no partition's clock
+        if not before.has_tombstones:
             return
         horizon = await self._settled_everywhere(table, settle_ms)
         horizons = self._horizons.setdefault(table.id, deque())
-        horizons.append((now, horizon))
-        stamp = 0
-        while horizons and now - horizons[0][0] >= self._retention_s:
-            stamp = max(stamp, horizons.popleft()[1])
-        if stamp:
-            await self._drop_tombstones(
-                table, stamp, orphans=not receiving_regions(table) or self._has_compared_equal(table)
-            )
+        horizons.append(_Recorded(now, horizon, before.positions))
+        due = _Recorded(now, 0, {})
+        while horizons and now - horizons[0].at >= self._retention_s:
+            due = max(horizons.popleft(), due, key=lambda each: each.stamp)
+        if stamp := min(due.stamp, horizon):
+            orphans = not receiving_regions(table) or self._has_compared_equal(table)
+            await self._drop_tombstones(table, stamp, due.positions, orphans=orphans)
 
     async def delivered(self, table: Table) -> int:
         """Return a recent stamp up to which every region has every write. Raises ApiError or PeerError.
@@ -143,16 +161,16 @@ class Horizon:
 
     async def _settled_everywhere(self, table: Table, settle_ms: int) -> int:
         """Return the horizon: the minimum of all regions' settled stamps."""
-        settled, _ = await self._settled_here(table, settle_ms)
-        stamps = list(settled.values())
+        stamps = list((await self._settled_here(table, settle_ms)).stamps.values())
         for replica in receiving_regions(table):
             stamps += await self._settled_there(table, replica.region, settle_ms)
         # Without other regions, no write can arrive. A stamp is a time in milliseconds above a counter of 16 bits.
         return min(stamps, default=0) if receiving_regions(table) else settle_ms << 16
 
-    async def _settled_here(self, table: Table, settle_ms: int) -> tuple[dict[str, int], bool]:
-        """Return this region's settled stamp for each other region, and whether the table has tombstones here."""
+    async def _settled_here(self, table: Table, settle_ms: int) -> _Settled:
+        """Ask this region's partitions how far they have settled."""
         settled: dict[str, int] = {}
+        positions: dict[int, int] = {}
         has_tombstones = False
         # A table that has lost all its other regions still says whether it holds tombstones: ("", 0) stands in for one.
         regions = [(replica.region, replica.number) for replica in receiving_regions(table)] or [("", 0)]
@@ -161,10 +179,11 @@ class Horizon:
                 read = storage_pb2.ReadRegion(number=number, settle_ms=settle_ms)
                 reply = await self._requests.call(Call.to(partition, table, read))
                 state = reply.region
+                positions[partition.id] = state.applied
                 has_tombstones = has_tombstones or state.tombstones
                 if region:
                     settled[region] = min(settled.get(region, state.settled), state.settled)
-        return settled, has_tombstones
+        return _Settled(settled, positions, has_tombstones)
 
     async def _settled_there(self, table: Table, region: str, settle_ms: int) -> list[int]:
         """Fetch another region's settled stamps. If it reports none, return [0], which keeps all tombstones."""
@@ -187,11 +206,13 @@ class Horizon:
             raise PeerError(reply.error)
         return [each.stamp for each in reply.settled] or [0]
 
-    async def _drop_tombstones(self, table: Table, stamp: int, *, orphans: bool) -> None:
-        """Delete the tombstones up to `stamp` in every partition; with `orphans`, also those of removed regions."""
+    async def _drop_tombstones(self, table: Table, stamp: int, positions: dict[int, int], *, orphans: bool) -> None:
+        """Delete the tombstones up to `stamp` and `positions`; with `orphans`, also those of removed regions."""
         for partition in self._catalog.topology.partitions_of(table.id):
+            if partition.id not in positions:  # the child of a later split waits for a later horizon
+                continue
             for _ in range(SLICES_MAX):
-                drop = storage_pb2.DropTombstones(stamp=stamp, orphans=orphans)
+                drop = storage_pb2.DropTombstones(stamp=stamp, orphans=orphans, position=positions[partition.id])
                 reply = await self._requests.call(Call.to(partition, table, drop))
                 if not reply.write.more:
                     break

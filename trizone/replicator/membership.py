@@ -27,7 +27,7 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.features import Feature
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, Trust
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.errors import ApiError
@@ -45,6 +45,7 @@ from trizone.dynamo.regions import (
 )
 from trizone.dynamo.table import RegionReplica, Table, decode_table, encode_table, label_at
 from trizone.replicator.catalog import RegionCatalog, change_table
+from trizone.replicator.entry_times import entry_time_ms
 from trizone.replicator.exchange import AdvertisedTables, ExchangeCache
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.shared_settings import with_answer, with_newer_settings, with_request_served
@@ -151,6 +152,8 @@ class RegionMembership:
             if can_be_adopted(local, remote):
                 return await self._adopt(local, table)
             return _reply_for_existing_table(local, entry)
+        if self._clock.trust() is Trust.UNCHECKED:
+            return regions_pb2.JoinReply(error=f"Region {self._region} has not compared its clocks yet")
         now = self._clock.wall()
         # With the source's label, a replica that is added again would have the ARN of its predecessor's stream.
         streams = tuple(msgspec.structs.replace(stream, label=label_at(now), enabled=now) for stream in table.streams)
@@ -259,7 +262,7 @@ class RegionMembership:
         if not is_same_table(local, remote):  # after a conflict, the name may belong to a new table
             return local
         local = with_newer_settings(with_entries(local, remote.replicas), remote)
-        if not self._catalog.topology.enabled(Feature.STACKS):
+        if not self._catalog.topology.enabled(Feature.STACKS) or self._clock.trust() is Trust.UNCHECKED:
             return local
         return with_answer(with_request_served(local, remote, self._clock.wall()), remote)
 
@@ -359,7 +362,7 @@ class RegionMembership:
 
         Does nothing if another entry has superseded it in the meantime.
         """
-        now_ms = int(self._clock.wall() * 1000)
+        now_ms = entry_time_ms(self._clock)
 
         def change(newest: Table) -> Table:
             known = replica_of(newest, entry.region)

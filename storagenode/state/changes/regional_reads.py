@@ -20,6 +20,7 @@ from trizone.dynamo.regions import OWN, region_of
 from trizone.dynamo.table import Table
 from trizone.storagenode.state.changes.readers import ChangeReaders, region_fill, region_reader
 from trizone.storagenode.state.changes.slices import ChangeSlice
+from trizone.storagenode.state.clock_history import load_history
 from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.commands.regions import Tombstone
 from trizone.storagenode.storage import layout
@@ -141,13 +142,16 @@ def state_of(store: StoreRows, readers: ChangeReaders, number: int, taken: int =
             header = codec.header_of(change.after)
             if header.origin == OWN:
                 if not reply.waiting_since_ms:
-                    reply.waiting_since_ms = stamp_milliseconds(header.stamp)
-                    settled = header.stamp - 1
+                    reply.waiting_since_ms = stamp_milliseconds(change.clock)
+                    settled = change.clock - 1
                 reply.waiting += 1
-            highest = max(highest, header.stamp)
+            highest = max(highest, min(header.stamp, change.clock))
         if next(rows, None) is not None:
             reply.waiting = max(reply.waiting, applied.position - cursor)
             settled = min(settled, highest)
+    for rewind in load_history(store).rewinds if reply.waiting else ():
+        if rewind.position > cursor:  # the first change that waits no longer has the lowest stamp
+            settled = min(settled, codec.make_stamp(rewind.to_ms, 0))
     # A child does not know the parent's backlog, and a sealed parent does not know its children's.
     speaks_for_range = readers.positions[region_reader(number)] >= readers.span.start and not readers.span.end
     reply.settled = settled if reply.filled and speaks_for_range else 0
@@ -159,24 +163,25 @@ def _has_tombstones(store: StoreRows) -> bool:
         return next(rows, None) is not None
 
 
-def oldest_change_ms(store: StoreRows, after: int) -> int:
+def oldest_change_ms(store: StoreRows, after: int, now_ms: int) -> int:
     """When the first change above a position was made, or taken, milliseconds since the epoch; 0: there is none. Raises
     CorruptItem."""
     with closing(store.rows(layout.change_key(after + 1), layout.prefix_end(layout.CHANGE))) as rows:
-        for _, value in rows:
+        for key, value in rows:
             change = decode_change(value)
             if isinstance(change, Change):
-                return stamp_milliseconds(change.clock)
+                position, _ = layout.change_place(key)
+                return load_history(store).ages_from(position, stamp_milliseconds(change.clock), now_ms)
     return 0
 
 
 def old_tombstones(
-    store: StoreRows, through: bytes, stamp: int, numbers: frozenset[int] | None
+    store: StoreRows, through: bytes, stamp: int, numbers: frozenset[int] | None, position: int = 0
 ) -> tuple[list[Tombstone], bytes]:
     """Scan the tombstones after a store key for those up to a stamp.
 
     Also returns the key to resume after, which is empty at the end. `numbers` restricts the originating regions; None
-    allows all.
+    allows all. Tombstones that were written after `position` stay, unless that is 0.
     """
     found: list[Tombstone] = []
     start, looked, last = through + b"\0" if through else layout.TOMBSTONE, 0, b""
@@ -185,7 +190,8 @@ def old_tombstones(
             if looked >= TOMBSTONE_ROWS or len(found) >= TOMBSTONES_GONE:
                 return found, last
             header = codec.header_of(stored)
-            if header.stamp <= stamp and (numbers is None or header.origin in numbers):
+            is_covered = header.stamp <= stamp and not 0 < position < header.position
+            if is_covered and (numbers is None or header.origin in numbers):
                 found.append(Tombstone(key[1:], header.stamp))
             looked, last = looked + 1, key
     return found, b""

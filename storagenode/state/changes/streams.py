@@ -21,6 +21,7 @@ from trizone.dynamo.table import Table, TableStream
 from trizone.dynamo.values import dump
 from trizone.storagenode.state.changes.stream_ranges import StreamRange, StreamRanges
 from trizone.storagenode.state.changes.stream_shards import find_shard, newest_shard, shards_from
+from trizone.storagenode.state.clock_history import load_history
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import StoreRows
 
@@ -60,7 +61,8 @@ def begin(
     reply.first, reply.end = shard.first, shard.end
     low, high = max(known.trimmed, shard.first) + 1, shard.end or applied + 1
     if request.since_ms:
-        reply.next_position = place_of_time(store, low, high, request.since_ms)
+        now_ms = max(request.since_ms, stamp_milliseconds(store.applied().stamp))
+        reply.next_position = place_of_time(store, low, high, request.since_ms, now_ms)
     elif request.position < low:
         reply.next_position = low
     else:
@@ -109,16 +111,17 @@ def read_slice(
     return True
 
 
-def place_of_time(store: StoreRows, low: int, high: int, time_ms: int) -> int:
+def place_of_time(store: StoreRows, low: int, high: int, time_ms: int, now_ms: int) -> int:
     """The first position from `low` that is past all changes made before `time_ms`; at most `high`.
 
-    This is a binary search, since stamps rise with positions. If any change precedes the result, one is directly before
-    it. Raises CorruptItem.
+    This is a binary search, since `ages_from` rises with positions. If any change precedes the result, one is directly
+    before it. Raises CorruptItem.
     """
+    history = load_history(store)
     while low < high:
         middle = (low + high) // 2
         found = _first_change(store, middle, high)
-        if found is None or found[1] >= time_ms:
+        if found is None or history.ages_from(*found, now_ms) >= time_ms:
             high = middle
         else:
             low = found[0] + 1
@@ -163,13 +166,13 @@ def _has_record(change: object) -> bool:
     return (codec.body_of(change.before) if change.before else b"") != codec.body_of(change.after)
 
 
-def trimmed_before(store: StoreRows, known: StreamRange, time_ms: int, *, keep: bool = False) -> int:
+def trimmed_before(store: StoreRows, known: StreamRange, time_ms: int, now_ms: int, *, keep: bool = False) -> int:
     """The trim position that removes records written before `time_ms`; 0 if there are none.
 
     With `keep`, a stream that has ended stays known without records. Raises CorruptItem.
     """
     low, high = known.trimmed + 1, known.end or store.applied().position + 1
-    place = place_of_time(store, low, high, time_ms)
+    place = place_of_time(store, low, high, time_ms, now_ms)
     if known.end and not keep and _first_change(store, place, known.end) is None:
         return known.end
     return place - 1 if place > low else 0

@@ -13,6 +13,7 @@ Layout, little endian, after one byte of format version and one byte of command:
 * SHARDS: see `changes.stream_shards`.
 * EXPIRY: see `expiry`.
 * SEAL: see `lineage`.
+* REWIND, FLOOR: see `clock_history`.
 * REGIONAL, TOMBSTONES, CLOCK, CUT_OFF: see `regions`.
 
 An encrypted table wraps them: see `encrypted`.
@@ -28,7 +29,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from trizone.storagenode.state import expiry, lineage
+from trizone.storagenode.state import clock_history, expiry, lineage
 from trizone.storagenode.state.changes import stream_shards
 from trizone.storagenode.state.commands import indexes, transactions
 from trizone.storagenode.state.commands import regions as regional
@@ -82,6 +83,8 @@ Command: TypeAlias = (
     | regional.ClockCommand
     | regional.CutOffCommand
     | lineage.SealCommand
+    | clock_history.RewindCommand
+    | clock_history.FloorCommand
 )
 
 
@@ -118,6 +121,8 @@ _DECODERS: dict[bytes, Callable[[bytes], Command]] = {
     bytes((FORMAT_VERSION, regional.CLOCK)): regional.decode_clock,
     bytes((FORMAT_VERSION, regional.CUT_OFF)): regional.decode_cut_off,
     bytes((FORMAT_VERSION, lineage.SEAL)): lineage.decode_seal,
+    bytes((FORMAT_VERSION, clock_history.REWIND)): clock_history.decode_rewind,
+    bytes((FORMAT_VERSION, clock_history.FLOOR)): clock_history.decode_floor,
 }
 
 

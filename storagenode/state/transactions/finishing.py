@@ -34,7 +34,7 @@ def finish(items: Items, finishes: Sequence[storage_pb2.Finish], wall_ms: int, p
     reply, first = storage_pb2.TransactReply(), finishes[0]
     if not held:
         return Answer(reply, depends_on, calls=count)
-    stamp = items.next_stamp(wall_ms)
+    stamp = items.clock.next_stamp(wall_ms)
     release(items, held, stamp, position, commit=first.commit)
     if count == 1:
         return Propose(encode_finish(first.commit, stamp, first.attempt, list(held)), reply)

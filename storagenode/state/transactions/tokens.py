@@ -15,8 +15,9 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.codec import make_stamp
+from trizone.dynamo.codec import make_stamp, stamp_milliseconds
 from trizone.dynamo.keys import next_key
+from trizone.storagenode.state.clock_history import ClockHistory, load_history
 from trizone.storagenode.state.commands.writes import WritesCommand
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.writes.decisions import Answer
@@ -72,7 +73,15 @@ class Tokens:
         if value is None:
             return None
         row = decode_token(value)
-        return None if row.stamp < now - make_stamp(REMEMBERED_MS, 0) else (row, 0)
+        history = load_history(self._store)
+        return None if _has_expired(history, self._latest_position(history, row), row.stamp, now) else (row, 0)
+
+    def _latest_position(self, history: ClockHistory, row: TokenRow) -> int:
+        """Place a token before or after the last rewind by its stamp, since its row has no position."""
+        applied = self._store.applied()
+        if history.rewinds and not make_stamp(history.rewinds[-1].to_ms, 0) <= row.stamp <= applied.stamp:
+            return history.rewinds[-1].position - 1
+        return applied.position
 
     def earlier_answer(self, transaction: bytes, payload: bytes, now: int) -> Answer | None:
         """The reply to a repeat of a completed single-partition transaction."""
@@ -106,20 +115,20 @@ class TokenUpdates:
         self._old_from: bytes | None = layout.TOKEN_AGE  # where those after them begin; None: there are none
         self._new: deque[_Age] = deque()  # those of this batch
 
-    def add(self, command: WritesCommand, position: int) -> None:
+    def add(self, command: WritesCommand, position: int, history: ClockHistory) -> None:
         """Record the transaction if it has a key, and delete expired tokens."""
         if not command.transaction:
             return
-        self._forget(command.stamp - make_stamp(REMEMBERED_MS, 0))
+        self._forget(history, command.stamp)
         row = TokenRow(command.payload, command.stamp, command.sizes)
         self._rows[layout.token_key(command.transaction)] = encode_token(row)
         self._rows[layout.token_age_key(position)] = layout.checked(_AGE.pack(command.stamp, command.transaction))
         self._new.append(_Age(position, command.stamp, command.transaction))
 
-    def _forget(self, before: int) -> None:
+    def _forget(self, history: ClockHistory, now: int) -> None:
         for _ in range(FORGOTTEN_AT_ONCE_MAX):
             oldest = self._oldest()
-            if not oldest or oldest[0].stamp >= before:
+            if not oldest or not _has_expired(history, oldest[0].position, oldest[0].stamp, now):
                 return
             age = oldest.popleft()
             self._rows[layout.token_age_key(age.position)] = None
@@ -138,6 +147,12 @@ class TokenUpdates:
         key = layout.token_key(transaction)
         value = self._rows[key] if key in self._rows else self._store.row(key)
         return 0 if value is None else decode_token(value).stamp
+
+
+def _has_expired(history: ClockHistory, position: int, stamp: int, now: int) -> bool:
+    if history.rewinds:
+        stamp = make_stamp(history.ages_from(position, stamp_milliseconds(stamp), stamp_milliseconds(now)), 0)
+    return stamp < now - make_stamp(REMEMBERED_MS, 0)
 
 
 def _age(key: bytes, value: bytes) -> _Age:

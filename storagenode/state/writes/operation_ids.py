@@ -2,6 +2,8 @@
 
 Two generations of 90 s of the partition's own clock (the stamps of its entries): an id is remembered for at least one
 and at most two. Generations begin at whole multiples of 90 s, so that replicas, restarts and snapshots agree on them.
+
+A rewind of the clock forgets nothing, and neither does the return to the time that it left.
 """
 
 from __future__ import annotations
@@ -74,12 +76,13 @@ class _Generation:
 class OperationIds:
     """Operation id → position of its entry. Ids are 64-bit and evenly spread; 0 stands for none."""
 
-    __slots__ = ("_current", "_generation_ends_ms", "_older")
+    __slots__ = ("_current", "_generation_ends_ms", "_older", "_rewound_from")
 
     def __init__(self) -> None:
         self._older = _Generation(-1, 0)
         self._current = _Generation(-1, 0)
         self._generation_ends_ms = 0
+        self._rewound_from = 0  # the generation that a rewind has left, until the clock reaches it again
 
     def __len__(self) -> int:
         return self._older.count + self._current.count
@@ -89,13 +92,16 @@ class OperationIds:
         other, current = OperationIds(), self._current
         other._older, other._generation_ends_ms = self._older, self._generation_ends_ms
         other._current = _Generation(current.number, current.first_position)
+        other._rewound_from = self._rewound_from
         other._current.count = current.count
         other._current.buckets = {bits: bucket.copy() for bits, bucket in current.buckets.items()}
         return other
 
     def add_all(self, stamp_ms: int, ids: Iterable[int], positions: Iterable[int]) -> None:
         """These operations were done by the entries at these positions, the last of them stamped `stamp_ms`. Positions
-        and stamps never fall; no id is 0."""
+        never fall; no id is 0."""
+        if self._rewound_from or stamp_ms < self._generation_ends_ms - 2 * GENERATION_MS:
+            self._follow_rewind(stamp_ms // GENERATION_MS)
         current, buckets, first = self._current, self._current.buckets, self._current.first_position
         for operation_id, position in zip(ids, positions, strict=True):
             if stamp_ms >= self._generation_ends_ms or current.count >= IDS_PER_GENERATION_MAX:
@@ -133,6 +139,17 @@ class OperationIds:
     def first_position(self) -> int:
         """Ids of entries before this position are forgotten: a store may drop their rows."""
         return self._older.first_position
+
+    def _follow_rewind(self, number: int) -> None:
+        """If the clock has gone back or returned, let the current generation last until the end of the next."""
+        if number < self._current.number - 1:
+            self._rewound_from = self._current.number
+        elif number >= self._rewound_from - 1:
+            self._rewound_from = 0
+        else:
+            return
+        self._current.number = number + 1
+        self._generation_ends_ms = (number + 2) * GENERATION_MS
 
     def _begin(self, stamp_ms: int, position: int) -> None:
         """Start a generation at `position`. The previous one is kept only if it directly precedes it in time."""

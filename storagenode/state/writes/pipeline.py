@@ -64,7 +64,7 @@ class WriteRun:
     ) -> None:
         self._items, self._tokens, self._dedup = items, tokens, deduplication
         self._request, self._wall_ms, self._position = request, wall_ms, position
-        self._stamp = items.next_stamp(wall_ms)
+        self._stamp = items.clock.next_stamp(wall_ms)
         self._meter = UNMETERED if request.writes.unmetered else items.meter
         self._brief = request.brief  # no client asked for index units or item collection sizes
         # What is staged so far: the calls, their evaluated writes, and the rows or marks for the entry.

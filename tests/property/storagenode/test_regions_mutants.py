@@ -11,7 +11,7 @@ from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import Version, receiving_regions
 from trizone.storagenode.state import regional
 from trizone.storagenode.state.changes import regional_reads
-from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.partition_clock import PartitionClock
 
 SEEDS_MAX = 60
 
@@ -44,10 +44,11 @@ def tombstones_go_one_way(patch: pytest.MonkeyPatch) -> None:
 def stamps_below_what_was_taken(patch: pytest.MonkeyPatch) -> None:
     """A leader stamps by its clock and its own last stamp alone."""
 
-    def by_the_clock(self: Items, wall_ms: int) -> int:
-        return make_stamp(wall_ms, self._store.applied().position % 1_000)
+    def by_the_clock(self: PartitionClock, wall_ms: int) -> int:
+        self.last_stamp += 1
+        return make_stamp(wall_ms, self.last_stamp % 1_000)
 
-    patch.setattr(Items, "next_stamp", by_the_clock)
+    patch.setattr(PartitionClock, "next_stamp", by_the_clock)
 
 
 def everything_is_sent_on(patch: pytest.MonkeyPatch) -> None:

@@ -126,7 +126,7 @@ class World:
         """What every reader has taken may go."""
         for label, known in self.leader.partition.readers.streams.items():
             reader = next(reader for reader in self.readers if reader.label == label)
-            position = trimmed_before(self.leader.store, known, self.now_ms - 10)
+            position = trimmed_before(self.leader.store, known, self.now_ms - 10, self.now_ms)
             if 0 < position < reader.place[0] or reader.finished:
                 self.trimmed += 1
                 self._append(encode_read({stream_reader(label): position}))

@@ -75,6 +75,7 @@ class Member(ABC):
             drift=self._random.uniform(-DRIFT_MAX, DRIFT_MAX),
             boot_offset=self._random.uniform(0, 1e6),
         )
+        self.new_agreed_clock = AgreedClock
         self.agreed_clock = AgreedClock(self.clock)
         """The process's clock, which each life begins anew. `clock` is the machine's."""
 
@@ -97,7 +98,7 @@ class Member(ABC):
             self._transport.restored()
         self._transport = self._cluster.network.transport(self.name)
         self.process = Process(self.name, self._cluster.failed)
-        self.agreed_clock = AgreedClock(self.clock)
+        self.agreed_clock = self.new_agreed_clock(self.clock)
         self._begin(self.process, self._transport)
 
     @abstractmethod

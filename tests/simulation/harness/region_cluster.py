@@ -7,6 +7,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Any, Final
@@ -21,6 +22,7 @@ from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.process import Process
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.settings import ReplicatorSettings
+from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.cluster.wire import regions_pb2
 from trizone.replicator.service import Replicator
 
@@ -30,13 +32,15 @@ LATE_SECONDS: Final = 12.0
 REPEATED: Final = ("Regions/Apply", "Regions/Mend")
 
 
-class CoarseClock(SimulatedClock):
-    """Its calendar moves on in steps of `grain` seconds, so that stamps of different regions meet."""
+class CoarseClock(AgreedClock):
+    """Its agreed time moves on in steps of `grain` seconds, so that stamps of different regions meet."""
 
-    grain = 0.0
+    def __init__(self, grain: float, machine: SimulatedClock) -> None:
+        super().__init__(machine)
+        self.grain = grain
 
     def wall(self) -> float:
-        """The calendar as this machine believes it."""
+        """The agreed time, rounded down."""
         now = super().wall()
         return now - now % self.grain if self.grain else now
 
@@ -172,13 +176,12 @@ class RegionCluster(SimulatedCluster):
         random = self.random("clocks")
         off = random.uniform(-skew, skew)
         for member in self.members:
-            clock = CoarseClock(
+            member.clock = SimulatedClock(
                 skew=max(-skew, min(skew, off + random.uniform(-0.5, 0.5))) if skew else 0.0,
                 drift=random.uniform(-0.001, 0.001) if skew else 0.0,
                 boot_offset=random.uniform(0, 1e6),
             )
-            clock.grain = grain
-            member.clock = clock
+            member.new_agreed_clock = partial(CoarseClock, grain)
 
     @property
     def members(self) -> list[Member]:

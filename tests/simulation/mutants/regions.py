@@ -18,7 +18,7 @@ from trizone.replicator.horizon import Horizon
 from trizone.replicator.link import Link, LinkError
 from trizone.replicator.peers import PeerError
 from trizone.storagenode.state.changes import regional_reads
-from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.partition_clock import PartitionClock
 from trizone.storagenode.state.regional import Regional
 
 REGION_MUTANTS: Final[dict[str, Mutant]] = {}
@@ -61,7 +61,7 @@ def tombstones_go_by_the_clock() -> Iterator[None]:
     def make(_: Any) -> Any:
         async def round_(self: Horizon, table: Any) -> None:
             stamp = int((self._clock.wall() - self._retention_s) * 1000) << 16
-            await self._drop_tombstones(table, stamp, orphans=True)
+            await self._drop_tombstones(table, stamp, (await self._settled_here(table, 0)).positions, orphans=True)
 
         return round_
 
@@ -72,7 +72,7 @@ def tombstones_go_by_the_clock() -> Iterator[None]:
 @mutant(**_SHORT)
 def stamps_below_what_came_from_elsewhere() -> Iterator[None]:
     """A leader stamps above its own writes alone, not above those, and deletes, that it took from other regions."""
-    with patched(Items, "observe_stamp", lambda _: lambda _self, _stamp: None):
+    with patched(PartitionClock, "observe_stamp", lambda _: lambda _self, _stamp: None):
         yield
 
 

@@ -12,6 +12,7 @@ from tests.support.samples.partition import TABLE
 from tests.support.samples.regional import EAST, SOUTH, WEST, global_table
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Partition, ReplicaPlace, Topology
 from trizone.cluster.requests.call import Call
+from trizone.cluster.runtime.clock import Trust
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.keys import split_hashes
 from trizone.dynamo.regions import made_global, receiving_regions, replica_of
@@ -164,3 +165,17 @@ async def test_the_reported_horizon_is_the_least_of_all_partitions(world: World)
     assert {each.region: each.stamp for each in reply.settled} == {WEST: 7, SOUTH: 1_000}
     name.life = 99
     assert "no replica" in (await world.horizon.serve(regions_pb2.HorizonRequest(table=name))).error
+
+
+async def test_a_horizon_counts_only_as_far_as_the_newest_confirms_it(world: World) -> None:
+    await world.rounds(DELAY - 1)
+    world.all_have(300)
+    world.clock.now += 1
+    await world.horizon.round()
+    assert world.dropped == [(300, False)]
+
+
+async def test_tombstones_stay_while_the_zones_disagree_on_the_time(world: World, monkeypatch) -> None:
+    monkeypatch.setattr(world.clock, "trust", lambda: Trust.HELD)
+    await world.rounds(DELAY)
+    assert world.dropped == []

@@ -564,12 +564,14 @@ class ReadRegion(_message.Message):
     def __init__(self, number: _Optional[int] = ..., settle_ms: _Optional[int] = ..., taken: _Optional[int] = ...) -> None: ...
 
 class DropTombstones(_message.Message):
-    __slots__ = ("stamp", "orphans")
+    __slots__ = ("stamp", "orphans", "position")
     STAMP_FIELD_NUMBER: _ClassVar[int]
     ORPHANS_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
     stamp: int
     orphans: bool
-    def __init__(self, stamp: _Optional[int] = ..., orphans: bool = ...) -> None: ...
+    position: int
+    def __init__(self, stamp: _Optional[int] = ..., orphans: bool = ..., position: _Optional[int] = ...) -> None: ...
 
 class Digest(_message.Message):
     __slots__ = ("low", "high", "after")

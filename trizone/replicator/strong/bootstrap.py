@@ -33,6 +33,7 @@ from trizone.dynamo.journals import with_remote_progress, with_voters, without_j
 from trizone.dynamo.regions import without_keys
 from trizone.dynamo.table import Journal, Table, encode_table
 from trizone.replicator.catalog import change_journal, change_table
+from trizone.replicator.entry_times import entry_time_ms
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.store import create_copy
@@ -159,7 +160,7 @@ class JournalBootstrap:
     async def _fail(self, table: Table, reason: str) -> None:
         """Abandon the journal: the table takes direct writes again, and its other replicas become CREATION_FAILED."""
         _log.error("table %s does not get strong consistency: %s", table.name, reason)
-        now_ms = int(self._context.clock.wall() * 1000)
+        now_ms = entry_time_ms(self._context.clock)
         change = partial(without_journal, others="CREATION_FAILED", now_ms=now_ms, failure=reason)
         await change_journal(self._catalog, table, change)
 

@@ -26,6 +26,7 @@ from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Journal, Table
 from trizone.replication.messages import Entry
 from trizone.replicator.catalog import change_journal
+from trizone.replicator.entry_times import entry_time_ms
 from trizone.replicator.strong.applier import JournalApplier
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.log import JournalLog
@@ -249,7 +250,7 @@ class OwnedJournal:
 
         The voter goes on if this fails, since the other regions may not know yet that the end is committed.
         """
-        change = partial(without_journal, others="DELETING", now_ms=int(self._context.clock.wall() * 1000))
+        change = partial(without_journal, others="DELETING", now_ms=entry_time_ms(self._context.clock))
         with suppress(ApiError):
             await change_journal(self._context.catalog, self.table, change)
 
@@ -262,7 +263,7 @@ class OwnedJournal:
         context = self._context
         if (store := await JournalStore.claim(context, self.journal.id)) is not None:
             await JournalApplier(context, self.table, JournalLog(store), lambda _: None).apply_to(store.head.last)
-        await change_journal(context.catalog, self.table, partial(detached, now_ms=int(context.clock.wall() * 1000)))
+        await change_journal(context.catalog, self.table, partial(detached, now_ms=entry_time_ms(context.clock)))
 
     def _tick_open(self, now: float, opened: OpenJournal) -> None:
         opened.voter.tick()

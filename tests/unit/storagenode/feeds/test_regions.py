@@ -239,6 +239,8 @@ async def test_a_region_that_takes_nothing_for_too_long_is_cut_off(world: World)
     assert world.cursor
     world.pass_time(2)
     world.expire()
+    assert world.cursor, "the calendar may have jumped while the change was under way"
+    world.expire()
     assert READER not in world.leader.partition.readers.positions
     assert world.read().given[0].cut_off
 

@@ -208,15 +208,17 @@ def test_places_are_found_by_time_and_old_records_are_trimmed() -> None:
     high = leader.position + 1
     for n in range(20):
         for time_ms in (NOW_MS + 10 * n, NOW_MS + 10 * n - 9):
-            place = place_of_time(leader.store, first + 1, high, time_ms)
+            place = place_of_time(leader.store, first + 1, high, time_ms, NOW_MS + 1000)
             assert [load(record.keys)["sk"]["N"] for record in read(leader, place=(place, 0), limit=1).records] == [
                 str(n)
             ]
-    assert place_of_time(leader.store, first + 1, high, NOW_MS + 191) == first + 40, "right above the last change"
-    assert trimmed_before(leader.store, known, NOW_MS) == 0
-    assert trimmed_before(leader.store, known, NOW_MS + 1) == first + 1
-    assert trimmed_before(leader.store, known, NOW_MS + 55) == first + 11
-    assert trimmed_before(leader.store, known, NOW_MS + 1000) == first + 39
+    assert place_of_time(leader.store, first + 1, high, NOW_MS + 191, NOW_MS + 1000) == first + 40, (
+        "right above the last change"
+    )
+    assert trimmed_before(leader.store, known, NOW_MS, NOW_MS + 1000) == 0
+    assert trimmed_before(leader.store, known, NOW_MS + 1, NOW_MS + 1000) == first + 1
+    assert trimmed_before(leader.store, known, NOW_MS + 55, NOW_MS + 1000) == first + 11
+    assert trimmed_before(leader.store, known, NOW_MS + 1000, NOW_MS + 1000) == first + 39
     over = StreamRange(known.first, leader.position, known.trimmed)
-    assert trimmed_before(leader.store, over, NOW_MS + 100) == first + 19
-    assert trimmed_before(leader.store, over, NOW_MS + 1000) == leader.position
+    assert trimmed_before(leader.store, over, NOW_MS + 100, NOW_MS + 1000) == first + 19
+    assert trimmed_before(leader.store, over, NOW_MS + 1000, NOW_MS + 1000) == leader.position

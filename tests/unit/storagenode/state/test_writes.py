@@ -229,7 +229,7 @@ def test_items_and_bytes_are_counted() -> None:
 
 def test_stamps_rise_though_the_clock_falls_back() -> None:
     partition = Leader().partition
-    stamps = [partition.items.next_stamp(wall_ms) for wall_ms in (NOW_MS, NOW_MS, NOW_MS - 60_000, NOW_MS + 1)]
+    stamps = [partition.items.clock.next_stamp(wall_ms) for wall_ms in (NOW_MS, NOW_MS, NOW_MS - 60_000, NOW_MS + 1)]
     assert stamps == sorted(set(stamps))
 
 

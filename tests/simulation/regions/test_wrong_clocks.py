@@ -1,0 +1,160 @@
+"""A global table during and after wrong clocks in one region, judged by true time."""
+
+from __future__ import annotations
+
+import asyncio
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.faults.splits import order_split
+from tests.simulation.harness.linked_regions import EAST, TABLE, WEST, run
+from tests.simulation.mutants.stamps import STAMP_MUTANTS
+from tests.support.samples.regional import tombstones
+from tests.support.simulated.machine import START_OF_TIME
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
+
+HOUR_S = 3600
+YEAR_S = 365 * 24 * HOUR_S
+RETENTION_S = 20.0
+SETTINGS = {"stream_retention": RETENTION_S, "stream_shard_seconds": 6.0}
+
+
+def true_time():
+    return START_OF_TIME + asyncio.get_running_loop().time()
+
+
+async def begin(regions):
+    for cluster in regions.clusters.values():
+        for member in cluster.members:
+            member.clock.skew = 0.0
+    await regions.start()
+    await regions.create(EAST, StreamSpecification={"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"})
+    await regions.replicate()
+
+
+async def shift(members, seconds):
+    for member in members:
+        member.clock.skew += seconds
+    await asyncio.sleep(1.5)
+
+
+async def put(regions, region, name, value=""):
+    await regions.call(region, "PutItem", Item={"id": {"S": name}, "value": {"S": value}})
+
+
+async def assert_everywhere(regions, name, value):
+    await asyncio.sleep(1)
+    for region in regions.clusters:
+        found = await regions.call(region, "GetItem", Key={"id": {"S": name}}, ConsistentRead=True)
+        assert found.get("Item", {}).get("value") == {"S": value}, region
+
+
+async def records(regions, region):
+    """Return the shard and the time of each item's last stream record."""
+    call, found = regions.clients[region].call, {}
+    stream = {"StreamArn": (await regions.call(region, "DescribeTable"))["Table"]["LatestStreamArn"]}
+    for shard in (await call("DescribeStream", stream)).body["StreamDescription"]["Shards"]:
+        start = {**stream, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON"}
+        page = await call("GetRecords", (await call("GetShardIterator", start)).body)
+        for record in (each["dynamodb"] for each in page.body["Records"]):
+            found[record["Keys"]["id"]["S"]] = shard["ShardId"], record["ApproximateCreationDateTime"]
+    return found
+
+
+async def split(regions):
+    table = regions.topology(EAST).table_named(TABLE).id
+    (partition,) = regions.topology(EAST).partitions_of(table)
+    await order_split(regions.clusters[EAST], "split", table, partition.id, b"")
+    await regions.until(lambda: len(regions.topology(EAST).partitions_of(table)) == 2)
+
+
+async def assert_that_the_later_write_wins(regions):
+    east, west = (regions.clusters[region].replicators[0].name for region in (EAST, WEST))
+    regions.network.refused |= {(east, west), (west, east)}
+    for region in (EAST, WEST):
+        await put(regions, region, f"first in {region}", "earlier")
+    await asyncio.sleep(2)
+    for region, other in ((EAST, WEST), (WEST, EAST)):
+        await put(regions, other, f"first in {region}", "later")
+    regions.network.mend()
+    await asyncio.sleep(2)
+    for region in (EAST, WEST):
+        await assert_everywhere(regions, f"first in {region}", "later")
+
+
+def test_one_leaders_wrong_clock_does_not_pause_replication():
+    async def story(regions):
+        await begin(regions)
+        leader = next(node for node in regions.clusters[EAST].nodes if node.leads)
+        await shift([leader], 8 * HOUR_S)
+        await put(regions, EAST, "during")
+        await shift([leader], -8 * HOUR_S)
+        await put(regions, EAST, "after", "1")
+        await assert_everywhere(regions, "after", "1")
+        assert (await records(regions, EAST))["during"][1] < true_time()
+
+    run(story, EAST, WEST)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("offset_s", "splits"), [(8 * HOUR_S, False), (YEAR_S, True), (-YEAR_S, True)])
+def test_a_region_with_wrong_clocks_leaves_no_harm(offset_s, splits):
+    async def story(regions):
+        await begin(regions)
+        for name in ("shared", "deleted"):
+            await put(regions, WEST, name)
+        await shift(regions.clusters[EAST].members, offset_s)
+        await put(regions, EAST, "shared", "east")
+        await assert_everywhere(regions, "shared", "east")
+        await (split(regions) if splits else asyncio.sleep(1))
+        await shift(regions.clusters[EAST].members, -offset_s)
+
+        written = true_time()
+        await put(regions, WEST, "shared", "west")
+        await regions.call(EAST, "DeleteItem", Key={"id": {"S": "deleted"}})
+        await assert_everywhere(regions, "shared", "west")
+        await assert_that_the_later_write_wins(regions)
+        await asyncio.sleep(written + RETENTION_S - 3 - true_time())
+        before = {region: await records(regions, region) for region in regions.clusters}
+        for found in before.values():
+            assert abs(found["shared"][1] - written) < 2
+        await put(regions, EAST, "shared", "last")
+        await assert_everywhere(regions, "shared", "last")
+
+        await asyncio.sleep(16)
+        for region, cluster in regions.clusters.items():
+            found = await records(regions, region)
+            assert list(found) == ["shared"], "the other records are trimmed"
+            assert found["shared"][0] != before[region]["shared"][0], "the shard has rolled over"
+            assert not any(tombstones(each) for node in cluster.nodes for each in node.hosted_all() if each.owns_keys)
+
+    run(story, EAST, WEST, settings=SETTINGS, replicator={"tombstone_seconds": 5.0})
+
+
+@pytest.mark.extended
+def test_an_upgrade_resumes_the_replication_that_a_future_stamp_has_paused():
+    async def story(regions):
+        with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.AGREED_TIME):
+            await begin(regions)
+            leader = next(node for node in regions.clusters[EAST].nodes if node.leads)
+            await shift([leader], YEAR_S)
+            await put(regions, EAST, "during")
+            await shift([leader], -YEAR_S)
+            await put(regions, EAST, "after", "1")
+            await asyncio.sleep(2)
+            assert await records(regions, WEST) == {}
+            assert (await records(regions, EAST))["after"][1] > true_time() + HOUR_S, "older followers cannot rewind"
+        await asyncio.sleep(2)
+        await assert_everywhere(regions, "after", "1")
+        await assert_that_the_later_write_wins(regions)
+
+    run(story, EAST, WEST)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["future stamps are refused", "no rewind", "shards age by their names"])
+def test_a_broken_rule_is_found(name):
+    with STAMP_MUTANTS[name](), pytest.raises(AssertionError):
+        test_a_region_with_wrong_clocks_leaves_no_harm(8 * HOUR_S, False)
