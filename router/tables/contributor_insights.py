@@ -9,9 +9,9 @@ from typing import Any, Final
 
 import msgspec
 
+from trizone.dynamo.definition.stored_times import is_recent
 from trizone.dynamo.errors import resource_not_found, validation
 from trizone.dynamo.reasons import Reason
-from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.table import Index, Insights, Table
 
 ALL_KEYS: Final = "ACCESSED_AND_THROTTLED_KEYS"

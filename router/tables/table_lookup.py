@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from trizone.cluster.archive.records import RESTORE
 from trizone.cluster.encryption.key_states import INACCESSIBLE
+from trizone.dynamo.definition.stored_times import is_recent
 from trizone.dynamo.errors import ApiError, access_denied, resource_in_use, table_not_found, validation
-from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.table import Table
 from trizone.router.catalog import table_name
 from trizone.router.context import RequestContext

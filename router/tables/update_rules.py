@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import msgspec
 
+from trizone.dynamo.definition.stored_times import is_recent
 from trizone.dynamo.errors import ApiError, limit_exceeded, validation
-from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.table import Table
 from trizone.router.tables.table_checks import INVALID
 

@@ -16,13 +16,13 @@ from msgspec.structs import replace
 
 from trizone.cluster.consumer.backlog import first_waiting
 from trizone.cluster.features import Feature
+from trizone.dynamo.definition.stored_times import is_recent
 from trizone.dynamo.errors import (
     ApiError,
     not_upgraded,
     table_not_found,
     validation,
 )
-from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.table import KinesisDestination, Precision, Table, TableStream
 from trizone.dynamo.triggers.failures import iso_time
 from trizone.dynamo.triggers.progress import CALL_FAILED, READ_FAILED

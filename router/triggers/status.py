@@ -8,8 +8,8 @@ from typing import Final
 
 from trizone.cluster.consumer.backlog import first_waiting
 from trizone.cluster.consumer.lease import TAKEOVER_S
+from trizone.dynamo.definition.stored_times import is_recent
 from trizone.dynamo.errors import ApiError, suppress_api_errors
-from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.dynamo.triggers.progress import MappingProgress
 from trizone.router.context import RequestContext

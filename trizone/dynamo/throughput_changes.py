@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
+from trizone.dynamo.definition.stored_times import SKEW_MAX_S, is_recent
 from trizone.dynamo.errors import ApiError, limit_exceeded, validation
-from trizone.dynamo.stored_times import SKEW_MAX_S, is_recent
 from trizone.dynamo.table import Throughput
 
 SECONDS_A_DAY = 86_400

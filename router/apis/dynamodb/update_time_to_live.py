@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
+from trizone.dynamo.definition.stored_times import is_recent
 from trizone.dynamo.errors import validation
-from trizone.dynamo.stored_times import is_recent
 from trizone.dynamo.table import Table
 from trizone.router.access.table_permissions import on_all_replicas
 from trizone.router.api import OperationSpec, deferred

@@ -49,7 +49,7 @@ def roll(cluster, arn):
     count, now = len(shards_of(cluster.streams, arn)), time.time()
 
     def step(node):
-        cluster.run(rollover(node, 0, DAY, SimpleNamespace(wall=lambda: now)).check_all())
+        cluster.run(rollover(node, 0, DAY, SimpleNamespace(wall=lambda: now, trust=node.clock.trust)).check_all())
 
     return shards_when(cluster, arn, lambda shards: len(shards) >= count + PARTITIONS, step)
 

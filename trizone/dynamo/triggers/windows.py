@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import orjson
 
-from trizone.dynamo.stored_times import SKEW_MAX_S
+from trizone.dynamo.definition.stored_times import SKEW_MAX_S
 from trizone.dynamo.triggers.batches import Outcome, Raised, Record, Returned
 from trizone.dynamo.triggers.failures import iso_time
 from trizone.dynamo.triggers.mappings import EventSourceMapping

@@ -16,6 +16,7 @@ from trizone.cluster.consumer import lease, term
 from trizone.cluster.consumer.consumer import StreamConsumer
 from trizone.cluster.consumer.ports import InjectedFaults, Listing, ShardRecords
 from trizone.cluster.consumer.remote import RemoteHost, answer
+from trizone.cluster.runtime.clock import Trust
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.triggers.batches import Raised, Record, Returned
 from trizone.dynamo.triggers.cursor import ShardInfo
@@ -286,3 +287,27 @@ async def test_a_wrong_request_to_a_host_is_refused(method, body):
     with pytest.raises(ApiError) as raised:
         await answer(World(), method, body)
     assert raised.value.type == "ValidationException"
+
+
+@pytest.mark.parametrize("later_records", [0, 1])
+@virtual
+async def test_a_window_that_a_wrong_clock_has_dated_ends(later_records, monkeypatch):
+    world = World(tumbling_window_s=900)
+    with monkeypatch.context() as patch:
+        patch.setattr(CLOCK, "skew", 86_400)
+        world.write()
+    world.write(later_records)
+    world.start()
+    await asyncio.sleep(5)
+    assert world.batches()[:2] == [[0], []]
+
+
+@virtual
+async def test_no_record_is_too_old_while_the_zones_disagree_on_the_time(monkeypatch):
+    monkeypatch.setattr(CLOCK, "trust", lambda: Trust.HELD)
+    world = World(record_age_max_s=60)
+    world.write()
+    await asyncio.sleep(70)
+    world.start()
+    await asyncio.sleep(5)
+    assert (world.batches(), world.failures) == ([[0]], [])
