@@ -2,6 +2,7 @@
 
 import time
 import zlib
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -144,7 +145,7 @@ def test_shards_expire_after_their_records_and_with_their_stream(cluster):
 
     async def age(node, retention):
         loop = ReaderLoop(node.clock, list, node.calls, node.report_soon, node.load.is_busy)
-        loop.register("stream", Consumer(StreamTrimming, retention=retention))
+        loop.register("stream", Consumer(partial(StreamTrimming, clock=node.clock), retention=retention))
         for hosted in node.hosted_all():
             loop.expire(hosted)
         await rollover(node, DAY, 0).check_all()
