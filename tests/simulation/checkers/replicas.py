@@ -11,10 +11,13 @@ from tests.simulation.workloads.items import name_of, value_of
 from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.dynamo import codec
+from trizone.dynamo.regions import OWN, is_global
+from trizone.dynamo.table import decode_table
 from trizone.dynamo.values import load
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.log.errors import LogError
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state.clock_history import FloorCommand
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.indexes import IndexWriteCommand
 from trizone.storagenode.state.commands.regions import RegionalCommand
@@ -270,11 +273,46 @@ def _kept_entries(cluster: SimulatedCluster, hosted: HostedReplica) -> tuple[Ent
 
 def writes(entries: tuple[Entry, ...]) -> Iterator[tuple[bytes, bytes, int]]:
     """What the log says of items, those of transactions included: row key, stored bytes or a tombstone, position."""
+    stamps = _Stamps()
+    for key, logged, position in _logged_writes(entries, stamps):
+        yield key, stamps.stored(key, logged), position
+
+
+class _Stamps:
+    """Models how a global table stamps its own writes above what they replace, whatever the log's stamp is."""
+
+    def __init__(self) -> None:
+        self._is_global = False
+        self._floor = 0
+        self._last: dict[bytes, codec.ItemHeader] = {}
+
+    def follow(self, command: commands.Command) -> None:
+        if isinstance(command, commands.SchemaCommand):
+            self._is_global = is_global(decode_table(command.definition))
+        elif isinstance(command, FloorCommand):
+            self._floor = max(self._floor, command.stamp)
+
+    def stored(self, key: bytes, logged: bytes) -> bytes:
+        if not logged:
+            return logged
+        header, last = codec.header_of(logged), self._last.get(key)
+        replaced = last.stamp if last else 0
+        if last is None or last.flags & codec.TOMBSTONE:
+            replaced = max(replaced, self._floor)
+        if self._is_global and header.origin == OWN and header.stamp <= replaced:
+            header = header._replace(stamp=replaced + 1)
+            logged = codec.encode(key, codec.body_of(logged), header)
+        self._last[key] = header
+        return logged
+
+
+def _logged_writes(entries: tuple[Entry, ...], stamps: _Stamps) -> Iterator[tuple[bytes, bytes, int]]:
     marks: dict[bytes, Mark] = {}
     for entry in entries:
         if entry.kind != NORMAL:
             continue
-        match commands.decode(entry.payload):
+        stamps.follow(decoded := commands.decode(entry.payload))
+        match decoded:
             case commands.WriteCommand() as command:
                 yield command.key, command.stored, entry.position
             case IndexWriteCommand() | RegionalCommand() as command:
