@@ -6,7 +6,7 @@ import asyncio
 from typing import Final
 
 from trizone.cluster.runtime.clock import AdvancingClock, Clock, Trust
-from trizone.cluster.timekeeping.agreement import Estimate
+from trizone.cluster.timekeeping.agreement import TimeEstimate
 
 SLEEP_S: Final = 30.0
 """A clock that was not set for so long has slept. Linux times a suspend by the hardware clock, which can be wrong."""
@@ -69,7 +69,7 @@ class AgreedClock:
         """Return how far this process's calendar is ahead of the time that it uses."""
         return 0.0 if (origin := self._origin) is None else self.calendar() - self.boottime() - origin
 
-    def set(self, estimate: Estimate) -> None:
+    def set(self, estimate: TimeEstimate) -> None:
         """Use the result of a comparison."""
         self._origin, self._trust = estimate
         self._valid_until = self.boottime() + SLEEP_S
@@ -88,6 +88,6 @@ class AgreedClock:
         """Make the calendar wrong by so much, for an injected fault. Any call ends `is_shared`."""
         if self.is_shared:
             self.is_shared = False
-            self.set(Estimate(self.calendar() - self.boottime(), Trust.AGREED))
+            self.set(TimeEstimate(self.calendar() - self.boottime(), Trust.AGREED))
         self._shift_s = seconds
         self.comparison_wanted.set()

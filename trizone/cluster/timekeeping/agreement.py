@@ -18,7 +18,7 @@ MEDIAN_TOLERANCE_S: Final = 60.0
 """The median of three zones counts if another one is this close. So machines that merely drift still agree."""
 
 
-class Reading(NamedTuple):
+class ClockReading(NamedTuple):
     """The range in which a calendar's origin lies. It is as wide as the call that has read the calendar was long."""
 
     zone: str
@@ -26,14 +26,14 @@ class Reading(NamedTuple):
     latest: float
 
 
-class Estimate(NamedTuple):
+class TimeEstimate(NamedTuple):
     """The origin of the region's time, and how far it can be relied on."""
 
     origin: float
     trust: Trust
 
 
-def zone_times(readings: Sequence[Reading], present: float, own: float) -> list[float]:
+def zone_times(readings: Sequence[ClockReading], present: float, own: float) -> list[float]:
     """Return the median origin of each zone, in rising order.
 
     A reading confirms the `present` estimate if it can, or else the process's `own` calendar. So slow calls do not make
@@ -46,20 +46,20 @@ def zone_times(readings: Sequence[Reading], present: float, own: float) -> list[
     return sorted(_nearest(_middles(sorted(times)), present) for times in by_zone.values())
 
 
-def decide(times: Sequence[float], held: float | None) -> Estimate | None:
+def decide(times: Sequence[float], held: float | None) -> TimeEstimate | None:
     """Return the region's time, given the sorted `times` of the zones that were heard. None means that it is unknown.
 
     `held` is an earlier agreement that this process or another one has carried on.
     """
     if len(times) < 2:
-        return None if held is None else Estimate(held, Trust.HELD)
+        return None if held is None else TimeEstimate(held, Trust.HELD)
     lower, upper = _middles(times)
     if _zones_agree(times):
-        return Estimate(lower if held is None else _clamp(held, lower, upper), Trust.AGREED)
+        return TimeEstimate(lower if held is None else _clamp(held, lower, upper), Trust.AGREED)
     if held is None:
-        return Estimate(lower, Trust.GUESSED)  # a stamp from the past is overtaken, but one from the future stays
+        return TimeEstimate(lower, Trust.GUESSED)  # a stamp from the past is overtaken, but one from the future stays
     nearest = _nearest(times, held)  # all processes follow that calendar, or their boot clocks would drift apart
-    return Estimate(nearest if abs(nearest - held) <= TOLERANCE_S else held, Trust.HELD)
+    return TimeEstimate(nearest if abs(nearest - held) <= TOLERANCE_S else held, Trust.HELD)
 
 
 def _zones_agree(times: Sequence[float]) -> bool:

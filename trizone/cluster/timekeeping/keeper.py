@@ -14,7 +14,7 @@ from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.runtime.clock import Clock, Trust
 from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
-from trizone.cluster.timekeeping.agreement import TOLERANCE_S, Estimate, Reading, decide, zone_times
+from trizone.cluster.timekeeping.agreement import TOLERANCE_S, ClockReading, TimeEstimate, decide, zone_times
 from trizone.cluster.timekeeping.reporting import CallerClocks
 from trizone.cluster.timekeeping.sources import TimeSources
 from trizone.cluster.wire import node_pb2
@@ -109,7 +109,7 @@ class TimeKeeper:
         # A call's age is unknown, and is large after a freeze. So the nodes' answers get their chance first.
         if caller.HasField("held_time") and self._clock.trust() is Trust.GUESSED:
             earliest = caller.held_time - self._clock.boottime()
-            self._take_over(Reading("", earliest, earliest + CALL_TIMEOUT_S))
+            self._take_over(ClockReading("", earliest, earliest + CALL_TIMEOUT_S))
         return self.state().SerializeToString()
 
     async def first_comparison(self) -> None:
@@ -155,7 +155,7 @@ class TimeKeeper:
         clock = self._clock
         self._compared_origin = self._own_origin()
         before = self.state()
-        readings: list[Reading] = []
+        readings: list[ClockReading] = []
 
         async def read(node: NodePlace) -> None:
             reading = await self._read(node, before)
@@ -181,7 +181,7 @@ class TimeKeeper:
         if estimate.trust is Trust.AGREED and not has_news:
             self._next_round_at = now + ROUND_INTERVAL_S
 
-    async def _read(self, node: NodePlace, own: node_pb2.ClockState) -> Reading | None:
+    async def _read(self, node: NodePlace, own: node_pb2.ClockState) -> ClockReading | None:
         """Read one node's calendar, and take over its agreed time if that is unknown here."""
         clock = self._clock
         asked_at = clock.boottime()
@@ -190,8 +190,8 @@ class TimeKeeper:
         if state.node != node.id or answered_at - asked_at > CALL_TIMEOUT_S:  # another node may have the address now
             return None
         if state.HasField("held_time") and clock.trust() < Trust.HELD:
-            self._take_over(Reading(node.zone, state.held_time - answered_at, state.held_time - asked_at))
-        return Reading(node.zone, state.calendar - answered_at, state.calendar - asked_at)
+            self._take_over(ClockReading(node.zone, state.held_time - answered_at, state.held_time - asked_at))
+        return ClockReading(node.zone, state.calendar - answered_at, state.calendar - asked_at)
 
     async def _call(self, node: NodePlace, own: node_pb2.ClockState) -> node_pb2.ClockState:
         """Return a node's answer, which is empty if the call fails."""
@@ -201,17 +201,17 @@ class TimeKeeper:
             answer = b""
         return node_pb2.ClockState.FromString(answer)
 
-    def _estimate(self, readings: list[Reading]) -> Estimate | None:
+    def _estimate(self, readings: list[ClockReading]) -> TimeEstimate | None:
         own = self._own_origin()
         held = self._clock.held_origin()
         return decide(zone_times(readings, own if held is None else held, own), held)
 
-    def _take_over(self, held: Reading) -> None:
+    def _take_over(self, held: ClockReading) -> None:
         """Carry on another process's agreed time."""
         own = self._own_origin()
-        self._set(Estimate(own if held.earliest <= own <= held.latest else held.earliest, Trust.HELD))
+        self._set(TimeEstimate(own if held.earliest <= own <= held.latest else held.earliest, Trust.HELD))
 
-    def _set(self, estimate: Estimate) -> None:
+    def _set(self, estimate: TimeEstimate) -> None:
         self._clock.set(estimate)
         self._compared.set()
 
