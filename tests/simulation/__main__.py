@@ -12,6 +12,7 @@ from pathlib import Path
 
 from tests.simulation.harness.seeds import for_seed
 from tests.simulation.scenarios.backups import BackupsPlan, run_backups
+from tests.simulation.scenarios.clocks import draw_clocks, run_clocks
 from tests.simulation.scenarios.encryption import draw_encryption, run_encryption
 from tests.simulation.scenarios.lazy import draw_lazy, run_lazy
 from tests.simulation.scenarios.overload import draw_overload, run_overload
@@ -36,6 +37,7 @@ SCENARIOS = {
     "vectors": (draw_vectors, run_vectors),
     "scale": (draw_scale, run_scale),
     "lazy": (draw_lazy, run_lazy),
+    "clocks": (draw_clocks, run_clocks),
 }
 """For each, the plan of a seed and the function that runs it."""
 HUNG_S = 1800
@@ -48,8 +50,8 @@ def main() -> int:
         "--scenario",
         choices=tuple(SCENARIOS),
         default="storm",
-        help="one cluster, several, a strong table, many splits, overload, triggers, backups, keys, vectors, size "
-        "or lazy partitions",
+        help="one cluster, several, a strong table, many splits, overload, triggers, backups, keys, vectors, size, "
+        "lazy partitions or wrong clocks",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

@@ -17,6 +17,7 @@ from tests.simulation.harness.cluster import CLUSTER_ID, NODE_PORT, REGION, Memb
 from trizone.cluster.catalog.convert import node_to_wire, update_from_wire
 from trizone.cluster.catalog.topology import NodePlace, PartitionState, Topology
 from trizone.cluster.net.transport import Handlers, TransportError
+from trizone.cluster.timekeeping import keeper
 from trizone.cluster.wire import common_pb2, node_pb2, replication_pb2
 from trizone.replication.timing import Timing
 from trizone.storagenode.admin_session import AdminSession
@@ -169,7 +170,9 @@ class StandIn(Member):
 
         addresses = self._cluster.auto_admin_addresses
         self._session = AdminSession(self.clock, self, SimpleNamespace(open_stream=open_stream), addresses, 1.0)
-        process.start(transport.serve(self.place.address, Handlers(streams={METHOD: self._follow})))
+        time_keeper = keeper.TimeKeeper(self.clock, transport, lambda: self._groups.topology, self.name, self.place.id)
+        handlers = Handlers({keeper.METHOD: time_keeper.serve}, {METHOD: self._follow})
+        process.start(transport.serve(self.place.address, handlers))
         process.start(self._session.run(self._update))
         process.start(self._lead(transport))
         self._groups.settle_after(ELECTION_S, self._replicas)

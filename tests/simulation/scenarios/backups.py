@@ -21,7 +21,7 @@ from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.scenarios.histories import run_histories
 from tests.simulation.scenarios.scenario import Failed, Outcome, Scenario, StormPlan, Tally, make_table, run_scenario
-from tests.support.simulated.machine import START_OF_TIME, SimulatedClock
+from tests.support.simulated.machine import START_OF_TIME, SimulatedClock, true_time
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.cluster.catalog.jobs import JOBS
 
@@ -51,10 +51,6 @@ def small_sizes():
         for name, value in SMALL.items():
             stack.enter_context(patch(f"trizone.{name}", value))
         yield
-
-
-def true_time():
-    return START_OF_TIME + asyncio.get_running_loop().time()
 
 
 @dataclass(frozen=True)

@@ -15,6 +15,11 @@ START_OF_TIME = 1_800_000_000.0
 """The calendar's time when a simulation starts."""
 
 
+def true_time() -> float:
+    """Return what a right calendar shows."""
+    return START_OF_TIME + asyncio.get_running_loop().time()
+
+
 class CutShort(BaseException):
     """The process ends in the middle of an operation on its disk. No error: nobody may handle it."""
 
@@ -34,6 +39,11 @@ class SimulatedClock(SoleClock):
     def wall(self) -> float:
         """The calendar as this machine believes it."""
         return START_OF_TIME + self.skew + self._elapsed()
+
+    def suspend(self, seconds: float) -> None:
+        """Move both clocks forward, as a machine does that believes it has slept for so long."""
+        self.skew += seconds
+        self._boot_offset += seconds
 
     def _elapsed(self) -> float:
         return asyncio.get_running_loop().time() * (1 + self._drift)
