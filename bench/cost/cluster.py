@@ -8,12 +8,14 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
+from random import Random
+from types import SimpleNamespace
 from typing import Any, Final
 from unittest.mock import patch
 
 from bench.cost.counts import CostError
-from tests.support.simulated.machine import SeededRandom, SimulatedClock
 from trizone.cluster.net.memory_transport import MemoryServer, _Pipe
+from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.disk import Volume
 from trizone.cluster.runtime.executor import InlineExecutor
 from trizone.cluster.runtime.local_disk import UnsyncedDisk, UnsyncedFile
@@ -28,11 +30,26 @@ BLOCK_BYTES: Final = 4_096
 BLOCKS: Final = 1 << 24
 
 
+class _VirtualClock(SystemClock):
+    """Follows the virtual loop. Unlike the simulation's clock, it fits the interface of any measured checkout."""
+
+    def boottime(self) -> float:
+        return 1_000.0 + asyncio.get_running_loop().time()
+
+    def wall(self) -> float:
+        return 1_800_000_000.0 + asyncio.get_running_loop().time()
+
+
+def _seeded_random() -> SimpleNamespace:
+    random = Random(SEED)
+    return SimpleNamespace(below=random.randrange, bytes=random.randbytes)
+
+
 def hide_machine(patches: ExitStack) -> None:
     """Replace randomness, threads, and all that the services could learn of the process and its file system."""
     empty_disk = os.statvfs_result((BLOCK_BYTES, BLOCK_BYTES, BLOCKS, BLOCKS, BLOCKS, 0, 0, 0, 0, 255))
     replacements: list[tuple[object, str, Callable[..., object]]] = [
-        (services, "SystemRandom", lambda: SeededRandom(SEED)),
+        (services, "SystemRandom", _seeded_random),
         (services, "ThreadExecutor", lambda _name: InlineExecutor()),
         (asyncio.get_running_loop(), "run_in_executor", _run_without_thread),
         (os, "getpid", lambda: 1),
@@ -83,7 +100,7 @@ def make_cluster() -> services.Services:
     return services.Services(
         "us-east-1",
         Path("data"),
-        clock=SimulatedClock(boot_offset=1_000.0),
+        clock=_VirtualClock(),
         admin_settings={"leaders": "gathered"},
         second_follower_delay=0.02,
         log_segment_bytes=64 << 20,
