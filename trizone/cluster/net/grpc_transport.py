@@ -7,6 +7,7 @@ process fail immediately, and keepalive detects an unresponsive machine.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable
 from functools import partial
 from typing import Any, TypeAlias
 from weakref import WeakSet
@@ -33,6 +34,7 @@ from trizone.cluster.system.sockets import has_abstract_sockets
 
 MESSAGE_BYTES_MAX = 32 << 20
 CONNECT_SECONDS = 2.0  # how long opening a stream may take
+DELIVERY_SECONDS = 0.01  # for a reply that has arrived while the event loop was blocked
 ACCEPTED = ("trizone-stream", "accepted")
 """The server's initial metadata on an accepted stream. It distinguishes an open stream from a rejected call."""
 LOCAL = ".Local"
@@ -48,7 +50,6 @@ KEEPALIVE_MS = 3_000
 Its process has a minute. A lower `grpc.http2.ping_timeout_ms` closes slow links, where pings wait behind messages.
 """
 
-_UNREACHABLE = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 _COMMON_OPTIONS: list[tuple[str, int]] = [
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
     ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
@@ -82,6 +83,17 @@ def _cancelled_by_caller() -> bool:
     """Whether a CancelledError is meant for the running task; grpc also raises it when the other side ends a call."""
     task = asyncio.current_task()
     return task is not None and task.cancelling() > 0
+
+
+async def _within(seconds: float, call: Awaitable[bytes | None]) -> bytes | None:
+    """Return a call's reply, or cancel it and raise TimeoutError. gRPC's own deadlines depend on `time.time`."""
+    loop = asyncio.get_running_loop()
+    async with asyncio.timeout(None) as limit:
+        timer = loop.call_later(seconds, lambda: limit.reschedule(loop.time() + DELIVERY_SECONDS))
+        try:
+            return await call
+        finally:
+            timer.cancel()
 
 
 class _ClientStream:
@@ -322,7 +334,9 @@ class GrpcTransport:
         """One request and its answer. Raises TransportError."""
         try:
             start = self._connection(address, method).channel.unary_unary(f"/{method}", None, None)
-            answer: bytes | None = await start(message, timeout=timeout, metadata=self._caller.metadata(method))
+            answer: bytes | None = await _within(timeout, start(message, metadata=self._caller.metadata(method)))
+        except TimeoutError as error:
+            raise TransportError(f"{method} at {address} failed: Deadline Exceeded") from error
         except (aio.AioRpcError, aio.UsageError) as error:
             if isinstance(error, aio.AioRpcError):
                 self._caller.failed(address, error.code(), error.details() or "")
@@ -366,7 +380,7 @@ class GrpcTransport:
             return await self.call(address, method + LOCAL, address.encode(), CONNECT_SECONDS)
         except TransportError as error:
             cause = error.__cause__
-            if isinstance(cause, aio.AioRpcError) and cause.code() not in _UNREACHABLE:
+            if isinstance(cause, aio.AioRpcError) and cause.code() is not grpc.StatusCode.UNAVAILABLE:
                 return b""  # the peer rejects us or has no local streams; the gRPC stream will show which
             raise
 

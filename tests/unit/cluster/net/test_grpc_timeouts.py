@@ -1,0 +1,34 @@
+"""A call's timeout runs on the event loop's clock, whatever the calendar shows."""
+
+import asyncio
+import time
+
+import pytest
+
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import Handlers, TransportError
+
+
+@pytest.mark.parametrize("error_s", [-3600, 3600])
+def test_a_wrong_calendar_neither_shortens_nor_extends_a_timeout(monkeypatch, error_s):
+    async def story():
+        may_answer = asyncio.Event()
+
+        async def echo(message):
+            await may_answer.wait()
+            return message
+
+        transport = GrpcTransport()
+        server = await transport.serve("127.0.0.1:0", Handlers(unary={"Test/Echo": echo}))
+        try:
+            async with asyncio.timeout(10):
+                with pytest.raises(TransportError, match="Deadline Exceeded"):
+                    await transport.call(server.address, "Test/Echo", b"late", 0.02)
+                may_answer.set()
+                assert await transport.call(server.address, "Test/Echo", b"in time", 30) == b"in time"
+        finally:
+            await transport.close()
+
+    right = time.time
+    monkeypatch.setattr(time, "time", lambda: right() + error_s)
+    asyncio.run(story())
