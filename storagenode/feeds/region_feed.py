@@ -7,7 +7,7 @@ import logging
 from dataclasses import dataclass
 from typing import Final
 
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, knows_time
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.regions import region_of
 from trizone.dynamo.table import Table
@@ -49,6 +49,7 @@ class RegionFeed(Feed):
         self._replicator, self._held_until = 0, 0.0
         self._poll: _LongPoll | None = None
         self._is_overdue = False
+        self._retained_until = 0.0  # on the boot clock
 
     @property
     def confirmed(self) -> int:
@@ -102,12 +103,18 @@ class RegionFeed(Feed):
     def expire(self, before_ms: int) -> bytes | None:
         """Cuts the region off if its backlog is older than the retention in two checks in a row.
 
-        A jump of the calendar makes even the changes under way look old, but those arrive before the second check.
+        A jump of the calendar makes even the changes under way look old, and the region may refuse them. So the
+        retention that an earlier check found left must also pass on the boot clock.
         """
-        oldest_ms = reads.oldest_change_ms(self.hosted.store, self.reader.position, int(self._clock.wall() * 1000))
+        now_ms = int(self._clock.wall() * 1000)
+        oldest_ms = reads.oldest_change_ms(self.hosted.store, self.reader.position, now_ms)
         was_overdue = self._is_overdue
         self._is_overdue = 0 < oldest_ms < before_ms
-        if not (was_overdue and self._is_overdue):
+        if not self._is_overdue:
+            left_ms = min(oldest_ms or now_ms, now_ms) - before_ms
+            self._retained_until = self._clock.boottime() + left_ms / 1000
+            return None
+        if not was_overdue or self._clock.boottime() < self._retained_until:
             return None
         region = region_of(self._table, self._number)
         _log.error("partition %d cuts off region %s, which is too far behind", self.hosted.partition_id, region)
@@ -127,9 +134,10 @@ class RegionFeed(Feed):
     def _answer(self) -> None:
         if (poll := self._end_poll()) is not None:
             rows, next_, more = poll.found
+            read_ms = int(self._clock.wall() * 1000) if knows_time(self._clock) else 0
             poll.responder.changes(
                 storage_pb2.ChangesReply(
-                    rows=rows, next=next_, more=more, cursor=self.reader.position, filled=self.filled
+                    rows=rows, next=next_, more=more, cursor=self.reader.position, filled=self.filled, read_ms=read_ms
                 )
             )
 

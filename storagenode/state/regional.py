@@ -36,7 +36,7 @@ from trizone.storagenode.state.writes.evaluation import Changed
 from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 AHEAD: Final = "RegionalChangeAhead"
-"""The failure type for a change that is too far ahead of this node's clock, before `Feature.AGREED_TIME`."""
+"""The failure type for a change that is too far ahead of this node's clock, while its sender may be too."""
 LATE_MS_MAX: Final = 60_000
 """The maximum age of rows from a comparison. Tombstones stay for longer than this after every region has them."""
 
@@ -182,6 +182,8 @@ def _request_error(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int,
     """Return the reason to reject the whole request, if any."""
     if not write.position and abs(wall_ms - write.read_ms) > LATE_MS_MAX:
         return internal("The rows were read too long ago, or the regions' clocks differ")
+    # A sender that is still ahead expires items early. Refusing its deletes lets the operator save the items here.
+    takes_future = takes_future and 0 < write.read_ms <= wall_ms + AHEAD_MS_MAX
     for row in write.rows:
         if number_of(table, row.region) is None:
             return internal(f"Region {row.region} is not known here yet")

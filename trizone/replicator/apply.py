@@ -113,7 +113,11 @@ class RegionApplier:
                 table,
                 rows[0].key,
                 storage_pb2.RegionalWrite(
-                    life=request.table.life, source=request.source, position=request.position, rows=rows
+                    life=request.table.life,
+                    source=request.source,
+                    position=request.position,
+                    rows=rows,
+                    read_ms=request.read_ms,
                 ),
             )
             for rows in by_partition(self._requests.topology, table, request.rows)

@@ -138,6 +138,8 @@ class Link:
             raise LinkError(reply.failure.message or "The leader does not tell its changes")
         changes = reply.changes
         self.state.cut_off, self.state.standby = changes.cut_off, changes.busy
+        if not changes.rows:  # another replicator may have delivered what was refused
+            self.state.parked = False
         if changes.cut_off or changes.busy:  # busy: another replicator reads for this region
             self.state.filled = self.state.filled or changes.filled
             self.state.waiting = self.state.waiting_since_ms = 0
@@ -145,6 +147,8 @@ class Link:
         await self._poll_backlog(table, partition)
         if changes.rows:
             await self._send(table, changes)
+        if self.state.parked:  # the next read tells whether the leader's time has been corrected
+            return PARKED_INTERVAL_S
         self._delivered_position = max(self._delivered_position, changes.next)
         self.state.filled = self.state.filled or changes.filled
         return 0.0
@@ -170,7 +174,7 @@ class Link:
             self.state.waiting_since_ms = reply.region.waiting_since_ms
 
     async def _send(self, table: Table, changes: storage_pb2.ChangesReply) -> None:
-        """Send the rows to the region, and return once they are durable there."""
+        """Send the rows to the region, and return once they are durable there or the link is parked."""
         rows, position = list(changes.rows), changes.rows[-1].position
         own = replica_of(table, self._host.region)
         request = regions_pb2.ApplyRequest(
@@ -183,14 +187,15 @@ class Link:
             ),
             source=self.key.partition,
             position=position,
+            read_ms=changes.read_ms,
         )
         while rows:
             del request.rows[:]
             request.rows.extend(rows)
             reply = await self._host.peers.call(self.key.region, "Apply", request, regions_pb2.ApplyReply)
             if reply.error:
-                await self._park_or_raise(reply)
-                continue
+                self._park_or_raise(reply)
+                return
             self.state.parked = False
             self.state.won += reply.won
             self.state.conflicts += reply.lost
@@ -201,15 +206,14 @@ class Link:
             if rows:
                 await self._sleep(BLOCKED_RETRY_INTERVAL_S)
 
-    async def _park_or_raise(self, reply: regions_pb2.ApplyReply) -> None:
-        """Handle a rejected batch: *park*, that is, wait for the region's clock to catch up, or raise LinkError."""
+    def _park_or_raise(self, reply: regions_pb2.ApplyReply) -> None:
+        """Handle a rejected batch: *park*, that is, wait until the regions' times agree, or raise LinkError."""
         if reply.error_type != AHEAD:
             raise LinkError(reply.error)
         if not self.state.parked:
             _log.error("partition %d to %s is parked: %s", self.key.partition, self.key.region, reply.error)
         self.state.parked = True
         self.state.failed(reply.error, self._host.clock.wall())
-        await self._sleep(PARKED_INTERVAL_S)
 
 
 def wanted_links(

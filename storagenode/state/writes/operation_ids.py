@@ -3,7 +3,8 @@
 Two generations of 90 s of the partition's own clock (the stamps of its entries): an id is remembered for at least one
 and at most two. Generations begin at whole multiples of 90 s, so that replicas, restarts and snapshots agree on them.
 
-A rewind of the clock forgets nothing, and neither does the return to the time that it left.
+A rewind of the clock forgets nothing, and neither does the return to the time that it left. Any other jump forward
+counts as time that has passed, so a retry across it can execute again.
 """
 
 from __future__ import annotations

@@ -17,7 +17,6 @@ from trizone.storagenode.state.changes.readers import region_reader
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.state.commands.regions import encode_cut_off
 from trizone.storagenode.storage import layout
-from trizone.storagenode.upkeep.rewinding import Rewinding
 
 pytestmark = pytest.mark.extended
 
@@ -216,13 +215,10 @@ async def propose(regions: Regions, region: str, name: str, payload: bytes) -> N
         hosted.propose(payload)
 
 
-def test_before_the_upgrade_a_link_parks_while_changes_are_ahead_of_the_clock(
-    east: Any, west: Any, regions: Regions
-) -> None:
+def test_a_link_parks_while_changes_are_ahead_of_the_clock(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     nodes = regions.clusters[EAST].nodes
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Rewinding, "is_enabled", lambda _: False)
         for node in nodes:
             patch.setattr(node.clock, "wall", lambda: time.time() + 64.0)
         east.put_item(TableName=name, Item={"pk": {"S": "ahead"}})

@@ -14,6 +14,7 @@ from trizone.dynamo.regions import number_of
 from trizone.storagenode.state.changes import regional_reads
 from trizone.storagenode.state.commands.regions import Tombstone, encode_tombstones
 from trizone.storagenode.state.partition import PartitionMachine, Propose
+from trizone.storagenode.state.regional import AHEAD
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.upkeep.ledger_sweep import _written_ms
 
@@ -67,6 +68,16 @@ def test_a_future_stamp_stays_with_its_item(east):
     east.apply()
     assert header_of(east.store.get(KEY)).stamp > FUTURE + 1
     assert stamp_milliseconds(header_of(east.store.get(key("b", 1))).stamp) == NOW_MS
+
+
+@pytest.mark.parametrize(
+    ("read_ms", "failure"), [(NOW_MS + MINUTE_MS, ""), (NOW_MS + MINUTE_MS + 1, AHEAD), (0, AHEAD)]
+)
+def test_a_future_stamp_is_refused_while_its_sender_is_ahead_or_tells_no_time(east, read_ms, failure):
+    write = storage_pb2.RegionalWrite(rows=[row(KEY, b"{}", FUTURE, WEST, 1)], position=1, read_ms=read_ms)
+    request = storage_pb2.Request(regional_write=write)
+    decision = east.partition.decide(request, NOW_MS, east.position + 1, 0, lambda: True)
+    assert ("" if isinstance(decision, Propose) else decision.reply.type) == failure
 
 
 def test_earlier_entries_do_not_undo_a_rewind_but_a_lost_leadership_does(east):

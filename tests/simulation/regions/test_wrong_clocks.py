@@ -107,9 +107,9 @@ def test_a_region_with_wrong_clocks_leaves_no_harm(offset_s, splits):
             await put(regions, WEST, name)
         await shift(regions.clusters[EAST].members, offset_s)
         await put(regions, EAST, "shared", "east")
-        await assert_everywhere(regions, "shared", "east")
         await (split(regions) if splits else asyncio.sleep(1))
         await shift(regions.clusters[EAST].members, -offset_s)
+        await assert_everywhere(regions, "shared", "east")
 
         written = true_time()
         await put(regions, WEST, "shared", "west")
@@ -131,6 +131,33 @@ def test_a_region_with_wrong_clocks_leaves_no_harm(offset_s, splits):
             assert not any(tombstones(each) for node in cluster.nodes for each in node.hosted_all() if each.owns_keys)
 
     run(story, EAST, WEST, settings=SETTINGS, replicator={"tombstone_seconds": 5.0})
+
+
+@pytest.mark.extended
+def test_early_expiry_stays_in_its_region_until_the_clocks_are_corrected():
+    async def story(regions):
+        async def stored(region):
+            return (await regions.call(region, "Scan", ConsistentRead=True))["Items"]
+
+        await begin(regions)
+        east = regions.clusters[EAST]
+        await regions.call(EAST, "UpdateTimeToLive", TimeToLiveSpecification={"Enabled": True, "AttributeName": "ttl"})
+        saved = {"id": {"S": "a"}, "value": {"S": "saved"}, "ttl": {"N": str(int(true_time()) + HOUR_S)}}
+        await regions.call(WEST, "PutItem", Item=saved)
+        await assert_everywhere(regions, "a", "saved")
+        (link,) = east.replicators[0].replicator.table_links()
+        await shift(east.members, YEAR_S)
+        await regions.until(lambda: link.to_wire(true_time()).parked)
+        await asyncio.sleep(3)
+        assert (await stored(EAST), await stored(WEST)) == ([], [saved])
+
+        await shift(east.members, -YEAR_S)
+        await regions.until(lambda: not link.to_wire(true_time()).parked)
+        assert await stored(WEST) == []
+        await regions.call(WEST, "PutItem", Item=saved)
+        await assert_everywhere(regions, "a", "saved")
+
+    run(story, EAST, WEST, settings={"ttl_sweep_interval": 0.5})
 
 
 @pytest.mark.extended

@@ -143,7 +143,7 @@ async def test_a_change_that_waits_for_a_transaction_is_resent_alone() -> None:
 
 async def test_a_link_parks_and_goes_on() -> None:
     ahead = regions_pb2.ApplyReply(error_type=AHEAD, error="A change is 70 s ahead of the clock here")
-    world = World([Told(rows=rows(3), next=3)], [ahead, ahead, taken(3)])
+    world = World([Told(rows=rows(3), next=3, read_ms=ms) for ms in (71_000, 72_000, 3_000)], [ahead, ahead, taken(3)])
     parked: list[bool] = []
     sleep = world.sleep
 
@@ -157,7 +157,15 @@ async def test_a_link_parks_and_goes_on() -> None:
     assert not world.link.state.parked
     assert world.slept[:2] == [PARKED_INTERVAL_S] * 2
     assert world.link.state.last_error == ahead.error
-    assert confirmed(world) == [0, 3]
+    assert [request.read_ms for request in world.sent] == [71_000, 72_000, 3_000]
+    assert confirmed(world) == [0, 0, 0, 3]
+
+
+async def test_a_link_is_no_longer_parked_once_another_replicator_has_taken_over() -> None:
+    ahead = regions_pb2.ApplyReply(error_type=AHEAD, error="A change is 70 s ahead of the clock here")
+    world = World([Told(rows=rows(3), next=3), Told(busy=True)], [ahead])
+    await world.run()
+    assert not world.link.state.parked
 
 
 async def test_other_refusals_are_told_and_tried_again() -> None:

@@ -100,16 +100,18 @@ class TableName(_message.Message):
     def __init__(self, region: _Optional[str] = ..., to_region: _Optional[str] = ..., table: _Optional[str] = ..., since: _Optional[int] = ..., life: _Optional[int] = ...) -> None: ...
 
 class ApplyRequest(_message.Message):
-    __slots__ = ("table", "source", "position", "rows")
+    __slots__ = ("table", "source", "position", "rows", "read_ms")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ROWS_FIELD_NUMBER: _ClassVar[int]
+    READ_MS_FIELD_NUMBER: _ClassVar[int]
     table: TableName
     source: int
     position: int
     rows: _containers.RepeatedCompositeFieldContainer[_storage_pb2.RegionalRow]
-    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., source: _Optional[int] = ..., position: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ...) -> None: ...
+    read_ms: int
+    def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., source: _Optional[int] = ..., position: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ...) -> None: ...
 
 class ApplyReply(_message.Message):
     __slots__ = ("taken", "won", "lost", "error_type", "error")

@@ -680,7 +680,7 @@ class WriteReply(_message.Message):
     def __init__(self, attributes: _Optional[bytes] = ..., old_size: _Optional[int] = ..., new_size: _Optional[int] = ..., local_index_units: _Optional[_Iterable[int]] = ..., collection_size: _Optional[int] = ..., global_index_units: _Optional[_Iterable[int]] = ..., vector_index_bytes: _Optional[_Iterable[int]] = ..., charged_size: _Optional[int] = ..., taken: _Optional[int] = ..., won: _Optional[int] = ..., lost: _Optional[int] = ..., dropped: _Optional[int] = ..., more: bool = ...) -> None: ...
 
 class ChangesReply(_message.Message):
-    __slots__ = ("rows", "next", "cut_off", "busy", "filled", "cursor", "more")
+    __slots__ = ("rows", "next", "cut_off", "busy", "filled", "cursor", "more", "read_ms")
     ROWS_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     CUT_OFF_FIELD_NUMBER: _ClassVar[int]
@@ -688,6 +688,7 @@ class ChangesReply(_message.Message):
     FILLED_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
+    READ_MS_FIELD_NUMBER: _ClassVar[int]
     rows: _containers.RepeatedCompositeFieldContainer[RegionalRow]
     next: int
     cut_off: bool
@@ -695,7 +696,8 @@ class ChangesReply(_message.Message):
     filled: bool
     cursor: int
     more: bool
-    def __init__(self, rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., next: _Optional[int] = ..., cut_off: bool = ..., busy: bool = ..., filled: bool = ..., cursor: _Optional[int] = ..., more: bool = ...) -> None: ...
+    read_ms: int
+    def __init__(self, rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., next: _Optional[int] = ..., cut_off: bool = ..., busy: bool = ..., filled: bool = ..., cursor: _Optional[int] = ..., more: bool = ..., read_ms: _Optional[int] = ...) -> None: ...
 
 class RegionReply(_message.Message):
     __slots__ = ("cursor", "applied", "settled", "waiting_since_ms", "waiting", "filled", "cut_off", "tombstones")

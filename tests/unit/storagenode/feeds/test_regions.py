@@ -15,7 +15,9 @@ from tests.support.builders.writes import HostedLeader
 from tests.support.fakes.router import ManualClock
 from tests.support.samples.partition import NOW_MS, Leader, item, key
 from tests.support.samples.regional import EAST, WEST, append, global_table, row, take, tombstones
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.net.transport import Stream
+from trizone.cluster.runtime.clock import Trust
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import made_global, replica_of
@@ -245,6 +247,19 @@ async def test_a_region_that_takes_nothing_for_too_long_is_cut_off(world: World)
     assert world.read().given[0].cut_off
 
 
+async def test_a_jump_of_the_calendar_does_not_shorten_the_retention(world: World) -> None:
+    world.expire()
+    world.write()
+    with patch.object(world.clock, "wall", lambda: NOW_MS / 1000 + 100 * RETENTION):
+        world.expire()
+        world.pass_time(RETENTION - 1)
+        world.expire()
+        assert READER in world.leader.partition.readers.positions
+        world.pass_time(2)
+        world.expire()
+    assert world.read().given[0].cut_off
+
+
 async def test_a_late_write_from_another_region_cuts_no_region_off(world: World) -> None:
     """The link from there was down for long: its changes are old, and have been here for a moment."""
     old = make_stamp(NOW_MS - int(2 * RETENTION * 1000), 0)
@@ -267,6 +282,30 @@ async def test_an_idle_partition_moves_its_clock_when_asked(world: World) -> Non
     assert state.settled >= make_stamp(settle_ms, 0)
     ask(world, read_region=storage_pb2.ReadRegion(number=NUMBER, settle_ms=NOW_MS + 10**9))
     assert world.leader.partition.applied.stamp <= make_stamp(NOW_MS + 50_000, 0), "never beyond its own"
+
+
+@pytest.mark.parametrize("trust", Trust)
+async def test_only_a_known_time_settles_or_is_told_to_other_regions(world: World, trust: Trust) -> None:
+    world.write()
+    world.clock.now += NOW_MS / 1000 + 50 - world.clock.wall()
+    before = world.leader.partition.applied.stamp
+    with patch.object(world.clock, "trust", lambda: trust):
+        ask(world, read_region=storage_pb2.ReadRegion(number=NUMBER, settle_ms=NOW_MS + 40_000))
+        (changes,) = world.read().given
+    is_known = trust in (Trust.HELD, Trust.AGREED)
+    assert (world.leader.partition.applied.stamp > before) == is_known
+    assert changes.read_ms == (NOW_MS + 50_000 if is_known else 0)
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+@pytest.mark.parametrize("trust", Trust)
+async def test_only_an_agreed_time_rewinds_after_the_upgrade(world: World, trust: Trust, is_upgraded: bool) -> None:
+    world.write()
+    before = world.leader.partition.applied.stamp
+    with patch.object(world.clock, "trust", lambda: trust), patch.object(Topology, "enabled", lambda *_: is_upgraded):
+        world.node.upkeep.rewinding.check(world.hosted, NOW_MS - 100_000)
+    world.leader.apply()
+    assert (world.leader.partition.applied.stamp < before) == (is_upgraded and trust is Trust.AGREED)
 
 
 async def test_tombstones_go_up_to_a_stamp(world: World) -> None:
