@@ -97,7 +97,11 @@ class AutoAdmin:
         self._control = Control(settings.cluster_id, clock, rules, settings.index_activation_delay)
         self._member = AdminMember(settings, store, transport, executor, clock, self._random, self._control)
         self.time_keeper = TimeKeeper(
-            clock, transport, lambda: self.topology, process_name("auto-admin", settings.listen)
+            clock,
+            transport,
+            lambda: self.topology,
+            process_name("auto-admin", settings.listen),
+            has_sole_voter=lambda: self._control.view.has_sole_voter(),
         )
         self._gathering = Gathering(self._member, self._control)
         self._control.replicate_by(self._member)

@@ -104,7 +104,10 @@ class Api(msgspec.Struct, frozen=True, eq=False):
 
     def operation(self, name: str) -> Operation:
         """Raises KeyError unless it is implemented."""
-        return Operation(self, self.prefix + name, self.shapes[name], self.specs[name], not name.startswith(_READING))
+        spec = self.specs[name]
+        may_write = not name.startswith(_READING)
+        stores_time = may_write and (spec.plane == "control" or spec.group == "transaction")
+        return Operation(self, self.prefix + name, self.shapes[name], spec, may_write, stores_time)
 
 
 class Operation(msgspec.Struct, frozen=True, eq=False):
@@ -115,6 +118,8 @@ class Operation(msgspec.Struct, frozen=True, eq=False):
     shape: OperationShape
     spec: OperationSpec
     may_write: bool
+    stores_time: bool
+    """Whether it may store the router's time. Other writes are stamped by storage nodes."""
 
     def permissions(self, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
         """For a request that has passed shape validation. Raises ApiError if it is malformed."""

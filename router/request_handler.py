@@ -17,6 +17,7 @@ from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.requests.executor import CallRunner
 from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.timekeeping.waits import until_may_stamp
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_doubt, internal
 from trizone.router.access.authorization import UnknownTable
@@ -96,6 +97,8 @@ class RequestHandler:
 
     def make_plan(self) -> Plan:
         """Authorize the request and return its plan, by this router's current catalog. Raises ApiError."""
+        if self.operation.stores_time and not self._gateway.clock.may_stamp():
+            return Work(self._with_checked_clock)
         guard = self._gateway.guard
         if guard is not None and (caller := self.context.caller) is not None:
             try:
@@ -103,6 +106,11 @@ class RequestHandler:
             except UnknownTable:
                 return Work(partial(self._with_newer_catalog, guard, caller))
         return self.plan(self.body, self.context)
+
+    async def _with_checked_clock(self) -> bytes:
+        """Wait briefly for the agreed time, then authorize and run the request."""
+        await until_may_stamp(self._gateway.clock)
+        return await carry_out(self.make_plan(), self.context.executor)
 
     async def _with_newer_catalog(self, guard: Guard, caller: Principal) -> bytes:
         """Refresh the catalog, then authorize and run the request.

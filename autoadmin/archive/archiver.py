@@ -17,7 +17,6 @@ from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.archive.pins import PINS
 from trizone.autoadmin.archive.stack_archiver import StackArchiver
 from trizone.autoadmin.archive.table_archiver import TableArchiver
-from trizone.autoadmin.clock_waits import until_checked
 from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import (
@@ -38,6 +37,7 @@ from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks, stop
 from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.stack_rows import STACKS
+from trizone.cluster.timekeeping.waits import until_checked
 
 TICK_S: Final = 1.0
 IDLE_CHECK_S: Final = 10.0

@@ -30,7 +30,6 @@ from trizone.autoadmin.archive.sweep import Sweeper
 from trizone.autoadmin.archive.table_clock import TableClock
 from trizone.autoadmin.archive.upkeep import Upkeep
 from trizone.autoadmin.archive.writer import TableWriter
-from trizone.autoadmin.clock_waits import until_checked
 from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
@@ -38,6 +37,7 @@ from trizone.cluster.archive.records import Backup
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStoreError, StoreFullError
 from trizone.cluster.runtime.waiting import wait_at_most
+from trizone.cluster.timekeeping.waits import until_checked
 from trizone.dynamo.errors import ApiError
 
 IDLE_READS_PER_SECOND: Final = 200

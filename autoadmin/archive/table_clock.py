@@ -7,13 +7,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trizone.autoadmin.clock_waits import until_checked
 from trizone.cluster.archive.encoding import ChangeRow
 from trizone.cluster.archive.manifest import TableManifest, timeline_at
 from trizone.cluster.archive.periods import Period
 from trizone.cluster.archive.timeline import JUMP_MS, Jump
 from trizone.cluster.runtime.clock import Clock, knows_time
 from trizone.cluster.timekeeping.agreement import TOLERANCE_S
+from trizone.cluster.timekeeping.waits import until_checked
 
 TOLERANCE_MS: Final = int(TOLERANCE_S * 1000)
 

@@ -27,7 +27,6 @@ from trizone.autoadmin.catalog.lazy_partitions import may_be_lazy
 from trizone.autoadmin.catalog.left_targets import with_left_targets
 from trizone.autoadmin.catalog.record_changes import with_swapped_record
 from trizone.autoadmin.catalog.remains import with_remains, without_due_remains
-from trizone.autoadmin.clock_waits import until_may_stamp
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.jobs import with_index_jobs
 from trizone.autoadmin.levels import Levels
@@ -41,6 +40,7 @@ from trizone.cluster.catalog.convert import record_from_wire, table_to_wire
 from trizone.cluster.catalog.topology import CatalogTable, Topology
 from trizone.cluster.runtime.clock import Clock, knows_time, may_delete_by_age
 from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.timekeeping.waits import until_may_stamp
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, Table, decode_table

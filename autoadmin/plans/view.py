@@ -172,6 +172,10 @@ class View:
                     found[partition] = leader
         return found
 
+    def has_sole_voter(self) -> bool:
+        """Return whether some partition is served by its only voter."""
+        return any(leader.serving and len(leader.voters) == 1 for leader in self.leaders().values())
+
     def reports(self, partition: Partition) -> list[node_pb2.ReplicaReport]:
         """The latest reports of the partition's replicas."""
         nodes = (self.nodes[place.node] for place in partition.replicas if place.node in self.nodes)

@@ -12,7 +12,6 @@ from trizone.autoadmin.admission.service import Admission
 from trizone.autoadmin.calls.records import RecordCalls
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.catalog.record_changes import with_records
-from trizone.autoadmin.clock_waits import until_may_stamp
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.splits.orders import with_requested_split, with_split_orders
 from trizone.autoadmin.splits.outcomes import with_seals, with_split_progress, without_retired_parents
@@ -24,6 +23,7 @@ from trizone.cluster.catalog.topology import Partition, PartitionState
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.timekeeping.waits import until_may_stamp
 from trizone.cluster.wire import admin_pb2, node_pb2
 
 BLOCKED_S = 60.0

@@ -13,6 +13,7 @@ from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.backups import small_sizes
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, Histories
 from tests.simulation.scenarios.scenario import started
+from tests.support.simulated.machine import SimulatedClock, true_time
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.objects.store import StoreFullError, StoreUnavailableError
@@ -120,3 +121,33 @@ async def parted(fork, state):
         yield other, disk
     finally:
         await other.cluster.close()
+
+
+async def moment(copy):
+    """Return a true time between two close writes, and the items of that time."""
+
+    async def put():
+        version = copy.items["last"] = str(next(copy.world.numbers))
+        await copy.call("PutItem", TableName=TABLE, Item={"id": {"S": "last"}, "version": {"N": version}})
+
+    await put()
+    await asyncio.sleep(0.05)
+    noted = true_time(), dict(copy.items)
+    await asyncio.sleep(0.05)
+    await put()
+    await copy.call("DescribeContinuousBackups", TableName=TABLE)
+    return noted
+
+
+async def first_moment(copy):
+    await copy.note_moment()
+    return await moment(copy)
+
+
+async def start_with(member, error_s):
+    """Restart one process on a machine whose clock is wrong, and return that clock."""
+    await member.crash()
+    member.clock = SimulatedClock(skew=error_s)
+    member.start()
+    await asyncio.sleep(3)
+    return member.clock

@@ -14,7 +14,7 @@ import orjson
 import pytest
 from msgspec.structs import replace
 
-from tests.simulation.archive.stories import DAY_S, folder_of, restored, run
+from tests.simulation.archive.stories import DAY_S, first_moment, folder_of, moment, restored, run, start_with
 from tests.simulation.scenarios.histories import TABLE, archived_items, versions
 from tests.support.builders.router import OfflineCatalog, request_context
 from tests.support.simulated.machine import SimulatedClock, true_time
@@ -33,42 +33,12 @@ HOUR_S = 3_600
 YEAR_S = 365 * DAY_S
 
 
-async def moment(copy):
-    """Return a true time between two close writes, and the items of that time."""
-
-    async def put():
-        version = copy.items["last"] = str(next(copy.world.numbers))
-        await copy.call("PutItem", TableName=TABLE, Item={"id": {"S": "last"}, "version": {"N": version}})
-
-    await put()
-    await asyncio.sleep(0.05)
-    noted = true_time(), dict(copy.items)
-    await asyncio.sleep(0.05)
-    await put()
-    await copy.call("DescribeContinuousBackups", TableName=TABLE)
-    return noted
-
-
-async def first_moment(copy):
-    await copy.note_moment()
-    return await moment(copy)
-
-
 async def set_clocks(copy, error_s, *, restart=False):
     if restart:
         await copy.cluster.auto_admin.crash()
     copy.world.clock.skew = error_s
     copy.cluster.start()
     await asyncio.sleep(3)
-
-
-async def start_with(member, error_s):
-    """Restart one process on a machine whose clock is wrong, and return that clock."""
-    await member.crash()
-    member.clock = SimulatedClock(skew=error_s)
-    member.start()
-    await asyncio.sleep(3)
-    return member.clock
 
 
 async def from_outside(copy, time):

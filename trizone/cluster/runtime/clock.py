@@ -18,7 +18,7 @@ class Trust(IntEnum):
     UNCHECKED = 0
     """It has not been compared with another zone since the process started or woke up."""
     GUESSED = 1
-    """The zones differ, and no process remembers an agreement. It may be far behind."""
+    """The zones differ or only one is left, and no process remembers an agreement. It may be far behind."""
     HELD = 2
     """The zones differ or are silent, and the boot clock carries their last agreement on."""
     AGREED = 3

@@ -37,9 +37,19 @@ class TimeKeeper:
     """The comparisons of one process. With any other clock than an `AgreedClock`, it compares nothing."""
 
     def __init__(
-        self, clock: Clock, transport: Transport, topology: Callable[[], Topology], process: str, own_node: int = 0
+        self,
+        clock: Clock,
+        transport: Transport,
+        topology: Callable[[], Topology],
+        process: str,
+        own_node: int = 0,
+        *,
+        has_sole_voter: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`process` names this process to operators. `own_node` is its id if it is a storage node."""
+        """`process` names this process to operators. `own_node` is its id if it is a storage node.
+
+        While `has_sole_voter`, as after an unsafe recovery, one zone serves alone, and its calendar must do as a guess.
+        """
         self._is_needed = isinstance(clock, AgreedClock)
         self._clock = clock if isinstance(clock, AgreedClock) else AgreedClock(clock)
         if not self._is_needed:
@@ -48,6 +58,7 @@ class TimeKeeper:
         self._topology = topology
         self._process = process
         self._own_node = own_node
+        self._has_sole_voter = has_sole_voter
         self._sources = TimeSources(zlib.crc32(process.encode()))
         self._agreed_at = float("-inf")
         self._next_round_at = float("-inf")
@@ -93,7 +104,8 @@ class TimeKeeper:
 
     def _track_waiting(self) -> float:
         """Return for how long there has been no agreement. A cluster that has no nodes to compare yet needs none."""
-        if self._clock.trust() is Trust.AGREED or len(self._topology().nodes) < 2:
+        topology = self._topology()
+        if self._clock.trust() is Trust.AGREED or (len(topology.nodes) < 2 and not topology.partitions):
             self._waiting_since = None
             return 0.0
         if self._waiting_since is None:
@@ -140,7 +152,7 @@ class TimeKeeper:
         if self._clock.trust():
             self._fruitless_rounds = 0
             return CHECK_INTERVAL_S
-        self._fruitless_rounds += len(topology.nodes) > 1
+        self._fruitless_rounds += len(topology.nodes) > 1 or bool(topology.partitions)
         return min(CHECK_INTERVAL_S, START_INTERVAL_S * max(1, self._fruitless_rounds))
 
     def _own_origin(self) -> float:
@@ -204,7 +216,10 @@ class TimeKeeper:
     def _estimate(self, readings: list[ClockReading]) -> TimeEstimate | None:
         own = self._own_origin()
         held = self._clock.held_origin()
-        return decide(zone_times(readings, own if held is None else held, own), held)
+        times = zone_times(readings, own if held is None else held, own)
+        if len(times) == 1 and held is None and self._has_sole_voter():
+            return TimeEstimate(min(own, *times), Trust.GUESSED)
+        return decide(times, held)
 
     def _take_over(self, held: ClockReading) -> None:
         """Carry on another process's agreed time."""

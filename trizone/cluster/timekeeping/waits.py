@@ -1,4 +1,4 @@
-"""Lets auto-admin's work wait for its clock, which can be wrong until it has been compared with the nodes'."""
+"""Lets a service's work wait for its clock, which can be wrong until it has been compared with the nodes'."""
 
 from __future__ import annotations
 
@@ -8,15 +8,19 @@ from typing import Final
 from trizone.cluster.runtime.clock import Clock, Trust
 
 POLL_S: Final = 0.02
+POLL_MAX_S: Final = 1.0
+"""Each archived table waits on its own, so a long wait must be cheap."""
 
 
 async def until_checked(clock: Clock) -> None:
     """Wait until the clock has been compared, however long that takes, and then briefly for an agreed time."""
-    while clock.trust() is Trust.UNCHECKED or not clock.may_stamp():  # noqa: ASYNC110  a clock has no event
-        await asyncio.sleep(POLL_S)
+    pause_s = POLL_S
+    while clock.trust() is Trust.UNCHECKED or not clock.may_stamp():
+        await asyncio.sleep(pause_s)
+        pause_s = min(1.2 * pause_s, POLL_MAX_S)
 
 
 async def until_may_stamp(clock: Clock) -> None:
     """Wait for an agreed time, but only for the few seconds that a request can spare."""
-    while not clock.may_stamp():  # noqa: ASYNC110
+    while not clock.may_stamp():  # noqa: ASYNC110  a clock has no event
         await asyncio.sleep(POLL_S)
