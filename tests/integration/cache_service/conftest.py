@@ -3,7 +3,6 @@
 import asyncio
 import time
 import uuid
-from types import SimpleNamespace
 
 import pytest
 
@@ -13,6 +12,7 @@ from trizone.cache.backend import RouterBackend
 from trizone.cache.control import dax_signature
 from trizone.cache.service import CacheService
 from trizone.cluster.cache_settings import CacheSettings
+from trizone.cluster.runtime.clock import SystemClock
 
 KEY, SECRET = "TESTKEY", "secret"
 
@@ -24,7 +24,8 @@ class World:
         self.cluster, self.table, self.now = cluster, f"t-{uuid.uuid4()}", 0.0
         self.service, self.dax = None, Client(self.table)
         self._clients, self._holds = [self.dax], {}
-        self._clock = SimpleNamespace(boottime=lambda: self.now, wall=time.time)
+        self._clock = SystemClock()
+        self._clock.boottime = lambda: self.now
         self._settings = {"listen": "127.0.0.1:0", "router_endpoint": cluster.endpoint}
         self._settings |= {"dax_access_key_id": KEY, "dax_secret_access_key": SECRET}
         self.router = RouterBackend(CacheSettings(**self._settings), self._clock)
