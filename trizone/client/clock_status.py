@@ -32,7 +32,7 @@ def clock_problems(reports: Iterable[node_pb2.Report]) -> tuple[ClockProblem, ..
     oldest_first = sorted((state for report in reports for state in report.clocks), key=lambda state: -state.age_s)
     newest = {state.process: state for state in oldest_first}
     clocks = (
-        ClockProblem(process, _verdict(state), round(state.offset_s, 1), deletions_wait(state))
+        ClockProblem(process, _verdict(state), round(state.offset_s, 1) or 0.0, deletions_wait(state))
         for process, state in sorted(newest.items())
     )
     return tuple(each for each in clocks if each.state == "wrong" or each.deletions_wait)

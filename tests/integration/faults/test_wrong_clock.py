@@ -166,3 +166,10 @@ def test_it_is_refused_while_an_older_release_may_run():
     older = Topology("old", feature_level=Feature.AGREED_TIME - 1)
     with pytest.raises(FaultError, match="have been upgraded"):
         check_fault(Fault("wrong-clock", process=FIRST, offset=60), older, {}, ())
+
+
+@pytest.mark.parametrize(
+    ("wanted", "matches"), [("router", True), ("router-1", True), ("router-2", False), ("", False)]
+)
+def test_a_numbered_process_also_goes_by_its_role(wanted, matches):
+    assert reporting.is_called("router-1 at 127.0.0.1:8001", wanted) == matches

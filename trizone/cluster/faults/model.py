@@ -124,7 +124,7 @@ _OPTION_HELP: Final[Mapping[str, str]] = {
     "lag": "hide each write for this many seconds",
     "node": "affect this storage node, such as us-east-1a-1 (default: all)",
     "zone": "affect this zone, such as us-east-1a",
-    "process": "affect the process with this name or address, such as us-east-1a-1, router-1 or auto-admin",
+    "process": "affect the process with this name or address, such as us-east-1a-1, router or auto-admin",
     "offset": "put the clock ahead by this many seconds, or behind if negative",
     "direction": "stop the messages in this direction (default: both)",
     "attempts": "affect all attempts, or spare the SDK's retries (default: all)",

@@ -27,7 +27,7 @@ class ClockMetrics(Collector):
             labels=["region", "process"],
         )
         if knows_offset(state):
-            offset.add_metric([self._region, state.process], round(state.offset_s, 3))
+            offset.add_metric([self._region, state.process], round(state.offset_s, 3) or 0.0)  # never -0.0
         yield offset
         waiting = GaugeMetricFamily(
             "trizone_clock_deletions_waiting",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from trizone.cluster.net.advertise import advertised
@@ -21,8 +22,9 @@ def process_name(name: str, address: str) -> str:
 
 
 def is_called(process: str, wanted: str) -> bool:
-    """Return whether `wanted` is a `process_name`, or the name or address in it."""
-    return wanted in (process, *process.rsplit(_BEFORE_ADDRESS, 1))
+    """Return whether `wanted` is a `process_name`, or the name or address in it. "router" also means "router-1"."""
+    name, _, address = process.rpartition(_BEFORE_ADDRESS)
+    return wanted == process or (bool(name) and wanted in (name, re.sub(r"-[0-9]+$", "", name), address))
 
 
 def knows_offset(state: node_pb2.ClockState) -> bool:
