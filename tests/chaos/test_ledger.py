@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.chaos.harness.gaps import longest_gap, percentile
-from tests.chaos.harness.ledger import Ledger
+from trizone.scenario.checkers.ledger import Ledger
 
 
 def ledger() -> Ledger:

@@ -15,8 +15,8 @@ from tests.chaos.harness.load import Load, create_table, under_load
 from tests.chaos.harness.real_cluster import RealCluster, running_cluster
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.workloads import SEED, WorkloadClient, violations, working
-from tests.simulation.workloads.history import History
 from tests.simulation.workloads.items import ItemWorkload, table_definition
+from trizone.scenario.checkers.history import ItemHistory
 
 CLIENTS = 8
 LEADER: Target = "leader"
@@ -38,7 +38,7 @@ async def test_items_are_linearizable_while_anything_is_killed(tmp_path: Path, r
 
 async def checked_under_kills(data: Path, targets: Sequence[Target], report: Report) -> None:
     """Kill `targets` one after the other beside the shared mixed workload, and check its history."""
-    history = History(time.monotonic)
+    history = ItemHistory(time.monotonic)
     async with running_cluster(data, "--routers", "2") as cluster:
         admin = _client(cluster, "admin")
         await create_table(admin)

@@ -19,8 +19,8 @@ from tests.chaos.harness.load import Load, create_table, under_load
 from tests.chaos.harness.real_cluster import RealCluster, running_cluster
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.workloads import WorkloadClient
-from tests.simulation.checkers.bank import wrong_books
-from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS, Bank, BankWorkload, table_definition
+from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS, BankWorkload, table_definition
+from trizone.scenario.checkers.bank import Bank, wrong_books
 
 SEED = 20_267
 CLIENTS = 16

@@ -18,8 +18,8 @@ import boto3
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.chaos.harness.http_client import GaveUp
-from tests.chaos.harness.ledger import Ledger
 from tests.chaos.harness.real_cluster import until
+from trizone.scenario.checkers.ledger import Ledger
 
 TABLE = "kills"
 COUNTERS = 12

@@ -20,8 +20,8 @@ from tests.chaos.harness.replicas import differing_replicas
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.timeline import LeaderWatch, Marked, watched_leaders, write_timeline
 from tests.chaos.harness.workloads import WorkloadClient, violations, working
-from tests.simulation.workloads.history import History
 from tests.simulation.workloads.items import ItemWorkload, table_definition
+from trizone.scenario.checkers.history import ItemHistory
 
 WRITERS = 6
 CLIENTS = 4
@@ -55,7 +55,7 @@ class Trial:
     def __init__(self, cluster: RealCluster, seed: int) -> None:
         self.cluster = cluster
         self.load = Load()
-        self.history = History(time.monotonic)
+        self.history = ItemHistory(time.monotonic)
         self.faults: list[Fault] = []
         self.began = self.ended = 0.0
         self.watch = LeaderWatch()

@@ -10,11 +10,11 @@ from typing import Any
 
 from tests.chaos.harness.http_client import HttpClient
 from tests.simulation.checkers.counters import wrong_counters
-from tests.simulation.checkers.linearizability import check_item
 from tests.simulation.checkers.reads import invented_reads
 from tests.simulation.workloads.client import Reply
-from tests.simulation.workloads.history import History
 from tests.simulation.workloads.items import ItemWorkload
+from trizone.scenario.checkers.history import ItemHistory
+from trizone.scenario.checkers.linearizability import check_item
 
 SEED = 20_263
 REST_S = 0.03
@@ -61,7 +61,7 @@ async def working(workloads: Sequence[ItemWorkload]) -> AsyncIterator[None]:
             over.set()
 
 
-def violations(history: History) -> Iterator[str]:
+def violations(history: ItemHistory) -> Iterator[str]:
     """Whatever the history shows that must never happen."""
     yield from history.unexpected
     for key, operations in history.strong_by_key():

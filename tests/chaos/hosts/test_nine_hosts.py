@@ -21,7 +21,6 @@ from pathlib import Path
 import pytest
 
 from tests.chaos.harness.http_client import GaveUp
-from tests.chaos.harness.ledger import Ledger
 from tests.chaos.harness.load import FILLING, TABLE, Boto3Client, Load, create_table, under_load, values_found
 from tests.chaos.harness.real_cluster import until
 from tests.chaos.harness.report import Report
@@ -46,6 +45,7 @@ from tests.support.launching import version_at
 from tests.support.seaweed import KEY, SECRET, Seaweed
 from tests.support.sources import ROOT
 from trizone.cluster.features import SUPPORTED_LEVEL
+from trizone.scenario.checkers.ledger import Ledger
 
 pytestmark = [pytest.mark.soak(minutes=5), pytest.mark.timeout(900)]
 

@@ -5,19 +5,19 @@ from collections import Counter, defaultdict
 from dataclasses import replace
 from math import inf
 
-from tests.chaos.harness.ledger import Ledger
 from tests.chaos.joined.faults import FAULTS, SPLIT
 from tests.chaos.joined.memory import floors, growing_memory
 from tests.chaos.joined.regions import EVENTUAL, FLOODED, GLOBAL_TABLES, HOME, METERED, METERED_UNITS, REGIONS, STRONG
 from tests.chaos.joined.workloads import TOP_K, WEIGHTS, embedding_of
-from tests.simulation.checkers.bank import wrong_books
 from tests.simulation.checkers.journals import unlinearizable
 from tests.simulation.checkers.plain_data import MARKER, plain_objects
 from tests.simulation.checkers.reads import invented_reads
 from tests.simulation.checkers.restores import BOUND_S, Write, WriteHistory
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
-from tests.simulation.workloads.history import Operation
 from tests.simulation.workloads.items import name_of, value_of
+from trizone.scenario.checkers.bank import wrong_books
+from trizone.scenario.checkers.history import ItemOperation
+from trizone.scenario.checkers.ledger import Ledger
 
 CAPACITY_FACTOR = 1.5
 """A node's restart may refill a bucket. Clients ask for three times the capacity."""
@@ -45,7 +45,7 @@ def _unlinearizable(evidence, history, table):
     """The last scan counts as a read of every item, so a lost write fits no order."""
     found, at = _values(evidence.tables[HOME, table]), evidence.settled
     keys = {each.key for each in history.operations} | {key for key in found if not key.startswith("contested")}
-    reads = [Operation("last scan", key, "get", at, returned=at, found=found.get(key), done=True) for key in keys]
+    reads = [ItemOperation("last scan", key, "get", at, returned=at, found=found.get(key), done=True) for key in keys]
     unknown = {each.value for each in history.operations if each.done is None}
     written = unknown & {change.new for change in evidence.streams[HOME, table]}
     return unlinearizable(replace(history, operations=history.operations + reads), written)

@@ -4,9 +4,9 @@ import time
 from collections import Counter, defaultdict
 from typing import NamedTuple
 
-from tests.chaos.harness.ledger import Ledger
-from tests.simulation.workloads.bank import Bank
 from tests.simulation.workloads.strong import StrongHistory
+from trizone.scenario.checkers.bank import Bank
+from trizone.scenario.checkers.ledger import Ledger
 
 
 class Restore(NamedTuple):

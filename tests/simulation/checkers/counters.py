@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from tests.simulation.workloads.history import Operation
+from trizone.scenario.checkers.history import ItemOperation
 
 
-def wrong_counters(operations: Sequence[Operation]) -> Iterator[str]:
+def wrong_counters(operations: Sequence[ItemOperation]) -> Iterator[str]:
     """Counters whose last strong read, after all else, is outside of what was acknowledged and what may have been."""
     sums: dict[str, list[int]] = {}
-    last: dict[str, Operation] = {}
+    last: dict[str, ItemOperation] = {}
     for operation in operations:
         if operation.kind == "add":
             low_high = sums.setdefault(operation.key, [0, 0])

@@ -11,6 +11,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.indexes import projection_of
 from trizone.dynamo.table import Table
 from trizone.replication.messages import NORMAL
+from trizone.scenario.checkers.indexes import wrong_rows
 from trizone.storagenode.feeds.index_feed import image_of
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.commands import codec as commands
@@ -29,10 +30,8 @@ def wrong_indexes(cluster: SimulatedCluster) -> Iterator[str]:
         for index in schema.derived_indexes if schema is not None else ():
             assert schema is not None
             wanted, found = _wanted(schema, index.table, partitions), _rows(tables.get(index.table, []))
-            for key in sorted(wanted.keys() | found.keys()):
-                if wanted.get(key) != found.get(key):
-                    kind = "lacks" if key not in found else "has too much" if key not in wanted else "differs"
-                    yield f"index {index.name} {kind} at {key.hex()}"
+            for key, kind in wrong_rows(wanted, found):
+                yield f"index {index.name} {kind} at {key.hex()}"
 
 
 def repeated_index_rows(cluster: SimulatedCluster) -> Iterator[str]:

@@ -8,8 +8,6 @@ from contextlib import contextmanager
 from typing import Any
 from unittest.mock import patch
 
-from tests.simulation.checkers.linearizability import Undecided, check_item
-from tests.simulation.workloads.history import Value
 from tests.simulation.workloads.items import row_of, value_of
 from tests.simulation.workloads.streams import StreamedChange
 from tests.simulation.workloads.strong import KEYS, NOTHING, StrongHistory
@@ -19,6 +17,8 @@ from trizone.replication.effects import Effects
 from trizone.replication.messages import Entry
 from trizone.replicator.strong.store import JournalStore
 from trizone.replicator.strong.voter import JournalVoter
+from trizone.scenario.checkers.history import Value
+from trizone.scenario.checkers.linearizability import Undecided, check_item
 
 _NAMES = {row_of(name): name for name in KEYS}
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from tests.simulation.workloads.history import Operation, Value
+from trizone.scenario.checkers.history import ItemOperation, Value
 
 
-def invented_reads(operations: Iterable[Operation]) -> Iterator[str]:
+def invented_reads(operations: Iterable[ItemOperation]) -> Iterator[str]:
     """Eventually consistent reads of values that nobody had begun to write, or whose write was refused."""
     operations = list(operations)
     written: dict[tuple[str, Value], float] = {}
@@ -26,19 +26,19 @@ def invented_reads(operations: Iterable[Operation]) -> Iterator[str]:
             yield str(read)
 
 
-def uncommitted_reads(operations: Iterable[Operation], committed: Mapping[str, set[Value]]) -> Iterator[str]:
+def uncommitted_reads(operations: Iterable[ItemOperation], committed: Mapping[str, set[Value]]) -> Iterator[str]:
     """Eventually consistent reads of values that never were in the replicated log; `committed`: what was, by item."""
     for read in _eventual(operations):
         if read.found is not None and _value(read) not in committed.get(read.key, ()):
             yield f"{read}: never committed"
 
 
-def _eventual(operations: Iterable[Operation]) -> Iterator[Operation]:
+def _eventual(operations: Iterable[ItemOperation]) -> Iterator[ItemOperation]:
     for operation in operations:
         if operation.kind == "get" and not operation.consistent and operation.done:
             yield operation
 
 
-def _value(read: Operation) -> Value:
+def _value(read: ItemOperation) -> Value:
     assert read.found is None or isinstance(read.found, (str, int))
     return read.found

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 
 from tests.simulation.checkers.replicas import history, is_gone, partitions_of_table
 from tests.simulation.harness.cluster import SimulatedCluster
-from tests.simulation.workloads.history import Value
 from tests.simulation.workloads.items import value_of
 from trizone.dynamo import codec
 from trizone.dynamo.regions import RETURNED, Version, region_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import load
+from trizone.scenario.checkers.history import Value
 from trizone.storagenode.replicas.hosted import HostedReplica
 
 SHOWN = 5

@@ -6,7 +6,6 @@ from collections.abc import Container, Iterator
 from contextlib import closing
 
 from tests.simulation.harness.cluster import SimulatedCluster
-from tests.simulation.workloads.history import Value
 from tests.simulation.workloads.items import name_of, value_of
 from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
@@ -15,6 +14,7 @@ from trizone.dynamo.regions import OWN, is_global
 from trizone.dynamo.table import decode_table
 from trizone.dynamo.values import load
 from trizone.replication.messages import NORMAL, Entry
+from trizone.scenario.checkers.history import Value
 from trizone.storagenode.log.errors import LogError
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.clock_history import FloorCommand

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
-from tests.simulation.checkers.search import STEPS_MAX, Search, Undecided
 from tests.simulation.workloads.transactions import FOREVER, Transaction, Value
+from trizone.scenario.checkers.search import STEPS_MAX, OrderSearch, Undecided
 
 State: TypeAlias = tuple[Value, ...]
 """The values of all items, in the order of their names."""
@@ -68,7 +68,7 @@ def _that_matter(transactions: Sequence[Transaction]) -> list[Transaction]:
     return [each for each in transactions if each.returned < FOREVER or known & each.writes.items()]
 
 
-class _Search(Search[Transaction, State]):
+class _Search(OrderSearch[Transaction, State]):
     def __init__(self, transactions: Sequence[Transaction]) -> None:
         self.keys = sorted({key for each in transactions for key in (*each.reads, *each.writes)})
         self._index = {key: index for index, key in enumerate(self.keys)}

@@ -8,8 +8,8 @@ from random import Random
 
 import pytest
 
-from tests.simulation.checkers.linearizability import Undecided, after, check_item
-from tests.simulation.workloads.history import FOREVER, UNKNOWN, Kind, Operation, Unknown, Value
+from trizone.scenario.checkers.history import FOREVER, UNKNOWN, ItemOperation, Kind, Unknown, Value
+from trizone.scenario.checkers.linearizability import Undecided, after, check_item
 
 
 def operation(
@@ -21,31 +21,31 @@ def operation(
     expected: Value = None,
     found: Value | Unknown = UNKNOWN,
     done: bool = True,
-) -> Operation:
-    return Operation("client", "key", kind, invoked, value, expected, returned, found, done)
+) -> ItemOperation:
+    return ItemOperation("client", "key", kind, invoked, value, expected, returned, found, done)
 
 
-def put(invoked: float, returned: float, value: Value, found: Value | Unknown = UNKNOWN) -> Operation:
+def put(invoked: float, returned: float, value: Value, found: Value | Unknown = UNKNOWN) -> ItemOperation:
     return operation("put", invoked, returned, value=value, found=found)
 
 
-def get(invoked: float, returned: float, found: Value) -> Operation:
+def get(invoked: float, returned: float, found: Value) -> ItemOperation:
     return operation("get", invoked, returned, found=found)
 
 
-def add(invoked: float, returned: float, found: Value | Unknown = UNKNOWN) -> Operation:
+def add(invoked: float, returned: float, found: Value | Unknown = UNKNOWN) -> ItemOperation:
     return operation("add", invoked, returned, value=1, found=found)
 
 
-def replace(invoked: float, returned: float, expected: Value, value: Value) -> Operation:
+def replace(invoked: float, returned: float, expected: Value, value: Value) -> ItemOperation:
     return operation("replace", invoked, returned, expected=expected, value=value)
 
 
-def refused(invoked: float, returned: float, expected: Value, found: Value) -> Operation:
+def refused(invoked: float, returned: float, expected: Value, found: Value) -> ItemOperation:
     return operation("replace", invoked, returned, expected=expected, value="never", found=found, done=False)
 
 
-def unknown(operation: Operation) -> Operation:
+def unknown(operation: ItemOperation) -> ItemOperation:
     operation.returned, operation.done, operation.found = FOREVER, None, UNKNOWN
     return operation
 
@@ -94,18 +94,18 @@ NOT_LINEARIZABLE = {
 
 
 @pytest.mark.parametrize("history", LINEARIZABLE.values(), ids=LINEARIZABLE)
-def test_a_linearizable_history_passes(history: list[Operation]) -> None:
+def test_a_linearizable_history_passes(history: list[ItemOperation]) -> None:
     assert check_item(history) is None
 
 
 @pytest.mark.parametrize("history", NOT_LINEARIZABLE.values(), ids=NOT_LINEARIZABLE)
-def test_a_history_that_is_not_linearizable_is_reported(history: list[Operation]) -> None:
+def test_a_history_that_is_not_linearizable_is_reported(history: list[ItemOperation]) -> None:
     stuck = check_item(history)
     assert stuck is not None
     assert str(stuck)
 
 
-def _possible(history: list[Operation]) -> bool:
+def _possible(history: list[ItemOperation]) -> bool:
     """The obvious checker: every order of every choice of unknown operations."""
     unknown_ones = [at for at, operation in enumerate(history) if operation.done is None]
     for chosen in range(1 << len(unknown_ones)):
@@ -116,7 +116,7 @@ def _possible(history: list[Operation]) -> bool:
     return False
 
 
-def _fits(order: tuple[Operation, ...]) -> bool:
+def _fits(order: tuple[ItemOperation, ...]) -> bool:
     value: Value = None
     for at, operation in enumerate(order):
         if any(later.returned < operation.invoked for later in order[at + 1 :]):
@@ -127,9 +127,9 @@ def _fits(order: tuple[Operation, ...]) -> bool:
     return True
 
 
-def _random_history(random: Random) -> list[Operation]:
+def _random_history(random: Random) -> list[ItemOperation]:
     """Few values and short, so that about half are linearizable."""
-    history: list[Operation] = []
+    history: list[ItemOperation] = []
     for _ in range(random.randint(1, 6)):
         invoked = random.randrange(8)
         returned = invoked + random.randint(1, 6)

@@ -6,9 +6,9 @@ from random import Random
 
 import pytest
 
-from tests.simulation.checkers.linearizability import Undecided
 from tests.simulation.checkers.serializability import check_transactions, violations
 from tests.simulation.workloads.transactions import FOREVER, Transaction, Value
+from trizone.scenario.checkers.linearizability import Undecided
 
 
 def one(

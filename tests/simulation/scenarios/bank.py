@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-from tests.simulation.checkers.bank import all_items, marks_left, wrong_books
+from tests.simulation.checkers.bank import all_items, marks_left
 from tests.simulation.checkers.replicas import converged
 from tests.simulation.checkers.serializability import violations
 from tests.simulation.harness.client import SimulatedClient
@@ -32,9 +32,10 @@ from tests.simulation.scenarios.scenario import (
     run_scenario,
     started,
 )
-from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS, Bank, BankWorkload, account, table_definition
+from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS, BankWorkload, account, table_definition
 from tests.simulation.workloads.duty import Duty, DutyWorkload
 from tests.simulation.workloads.transactions import RandomTransactions, TransactionHistory, keys_of
+from trizone.scenario.checkers.bank import Bank, wrong_books
 
 FREE_SECONDS = 5.0
 """Within so long after every partition serves again no item is marked any more."""

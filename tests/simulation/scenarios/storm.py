@@ -15,7 +15,6 @@ from random import Random
 
 from tests.simulation.checkers.counters import wrong_counters
 from tests.simulation.checkers.global_indexes import repeated_index_rows, unfinished_indexes, wrong_indexes
-from tests.simulation.checkers.linearizability import Undecided, check_item
 from tests.simulation.checkers.local_indexes import index_differences
 from tests.simulation.checkers.reads import invented_reads, uncommitted_reads
 from tests.simulation.checkers.replicas import committed_values, converged, owners_of
@@ -36,11 +35,12 @@ from tests.simulation.scenarios.scenario import (
     run_scenario,
 )
 from tests.simulation.workloads.fleeting import ATTRIBUTE, FleetingWorkload
-from tests.simulation.workloads.history import History
 from tests.simulation.workloads.items import TABLE, ItemWorkload, table_definition
 from tests.simulation.workloads.schema import SchemaWorkload
 from tests.simulation.workloads.streams import StreamReader
 from tests.support.simulated.machine import START_OF_TIME
+from trizone.scenario.checkers.history import ItemHistory
+from trizone.scenario.checkers.linearizability import Undecided, check_item
 
 CLOCKS_APART = JUMP_MAX + 3.0
 """By so many seconds a calendar may be ahead of the true time: it jumped, and drifted since."""
@@ -97,7 +97,7 @@ class ItemScenario(Scenario):
     def __init__(self, seed: int, plan: Plan, folder: Path) -> None:
         super().__init__(seed, plan, plan.shape or draw_shape(Random(f"{seed}/shape")), folder)
         self._features = plan.features or draw_features(Random(f"{seed}/features"))
-        self._history = History(lambda: asyncio.get_running_loop().time())
+        self._history = ItemHistory(lambda: asyncio.get_running_loop().time())
         random = self.cluster.random
         self._items = [ItemWorkload(client, self._history, random(f"{client.name}'s work")) for client in self.clients]
         self._fleeting = FleetingWorkload(self._more("fleeting"), self._history, random("fleeting"), _wall)

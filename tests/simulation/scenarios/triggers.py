@@ -31,7 +31,6 @@ from tests.simulation.scenarios.scenario import (
     run_scenario,
 )
 from tests.simulation.workloads.functions import Invocation, SimulatedFunction
-from tests.simulation.workloads.history import History
 from tests.simulation.workloads.items import TABLE, ItemWorkload, table_definition
 from trizone.cluster.catalog.mappings import MAPPINGS
 from trizone.cluster.consumer.backlog import first_waiting
@@ -42,6 +41,7 @@ from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.router.service import Router
 from trizone.router.streams.identifiers import stream_arn
 from trizone.router.triggers.host import listing_of
+from trizone.scenario.checkers.history import ItemHistory
 
 WEIGHTS: Final = {**DEFAULT_WEIGHTS, "kill router": 4.0, "stopped process": 4.0}
 CAUGHT_UP_SECONDS: Final = 90.0
@@ -96,7 +96,7 @@ class _Triggers(Scenario):
     def __init__(self, seed: int, plan: TriggersPlan, folder: Path) -> None:
         super().__init__(seed, plan, plan.shape, folder)
         self._plan = plan
-        self._history, random = History(lambda: asyncio.get_running_loop().time()), self.cluster.random
+        self._history, random = ItemHistory(lambda: asyncio.get_running_loop().time()), self.cluster.random
         self._items = [ItemWorkload(client, self._history, random(f"{client.name}'s work")) for client in self.clients]
         self._random = random("mappings")
         self._mappings: dict[EventSourceMapping, Sequence[str]] = {}

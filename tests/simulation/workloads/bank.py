@@ -6,41 +6,15 @@ another table, or an attribute of both accounts, which may be in one partition.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from itertools import count
 from random import Random
 from typing import Any
 
 from tests.simulation.workloads.client import Client, Reply
+from trizone.scenario.checkers.bank import OPENING, Bank, BankTransfer, balance_of
 
 ACCOUNTS, RECEIPTS = "accounts", "receipts"
-OPENING = 100
 CONFLICTS = frozenset({"TransactionCanceledException", "TransactionConflictException"})
-
-
-@dataclass(slots=True)
-class Transfer:
-    """What a client asked for. `done`: whether it happened, as the client heard; None: it heard nothing clear."""
-
-    number: str
-    source: int
-    target: int
-    amount: int
-    inner: bool
-    """Whether the receipt is on the accounts."""
-    done: bool | None = None
-
-
-@dataclass
-class Bank:
-    """What all clients did and saw. Of `accounts` there are at most 100, so that one transaction reads all."""
-
-    accounts: int = 8
-    transfers: list[Transfer] = field(default_factory=list)
-    touches: list[bool | None] = field(default_factory=list)
-    """Single writes to accounts: done or refused; None: unknown."""
-    looks: int = 0
-    wrong: list[str] = field(default_factory=list)
 
 
 def table_definition(name: str) -> dict[str, Any]:
@@ -56,11 +30,6 @@ def table_definition(name: str) -> dict[str, Any]:
 def account(number: int) -> dict[str, Any]:
     """The key of an account."""
     return {"id": {"S": f"account-{number}"}}
-
-
-def balance_of(item: dict[str, Any]) -> int:
-    """What is on an account; an account that nobody has used yet is as it was opened."""
-    return OPENING + int(item.get("n", {"N": "0"})["N"])
 
 
 class BankWorkload:
@@ -97,7 +66,7 @@ class BankWorkload:
     async def _transfer(self) -> None:
         source, target = self._random.sample(range(self._bank.accounts), 2)
         number, inner = f"{self._client.name}-{next(self._numbers)}", self._random.random() < 0.5
-        transfer = Transfer(number, source, target, self._random.randint(1, 9), inner)
+        transfer = BankTransfer(number, source, target, self._random.randint(1, 9), inner)
         self._bank.transfers.append(transfer)
         reply = await self._client.call("TransactWriteItems", self._request(transfer))
         if not self._expected(reply, CONFLICTS) or reply is None:
@@ -109,14 +78,14 @@ class BankWorkload:
         elif not reply.doubtful:
             transfer.done = False
 
-    async def _see_receipt(self, transfer: Transfer) -> None:
+    async def _see_receipt(self, transfer: BankTransfer) -> None:
         """Who was answered finds it done."""
         key = {"id": {"S": transfer.number}}
         reply = await self._client.call("GetItem", {"TableName": RECEIPTS, "Key": key, "ConsistentRead": True})
         if reply is not None and not reply.error and "Item" not in reply.body:
             self._bank.wrong.append(f"{transfer} was answered, and is not there")
 
-    def _request(self, transfer: Transfer) -> dict[str, Any]:
+    def _request(self, transfer: BankTransfer) -> dict[str, Any]:
         receipt = transfer.number if transfer.inner else None
         actions = [
             _move(transfer.source, -transfer.amount, receipt),

@@ -8,8 +8,8 @@ from random import Random
 from typing import Any
 
 from tests.simulation.workloads.client import Client, Reply
-from tests.simulation.workloads.history import History, Value
 from tests.simulation.workloads.items import TABLE, value_of
+from trizone.scenario.checkers.history import ItemHistory, Value
 
 ATTRIBUTE = "until"
 LIVES = (-30.0, 60.0)
@@ -19,7 +19,7 @@ LIVES = (-30.0, 60.0)
 class FleetingWorkload:
     """One client's share. `wall`: the true time of the calendar, in seconds."""
 
-    def __init__(self, client: Client, history: History, random: Random, wall: Callable[[], float]) -> None:
+    def __init__(self, client: Client, history: ItemHistory, random: Random, wall: Callable[[], float]) -> None:
         self.until: dict[str, int] = {}
         """Item → when its time to live is over."""
         self._client = client

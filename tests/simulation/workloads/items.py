@@ -14,8 +14,8 @@ from random import Random
 from typing import Any
 
 from tests.simulation.workloads.client import Client, Reply
-from tests.simulation.workloads.history import UNKNOWN, History, Operation, Unknown, Value
 from trizone.dynamo.keys import partition_hash
+from trizone.scenario.checkers.history import UNKNOWN, ItemHistory, ItemOperation, Unknown, Value
 
 TABLE = "items"
 REGISTERS = 4
@@ -37,7 +37,7 @@ _PADDING = 200
 class ItemWorkload:
     """One client's share of the work. `step` does one operation and records it."""
 
-    def __init__(self, client: Client, history: History, random: Random) -> None:
+    def __init__(self, client: Client, history: ItemHistory, random: Random) -> None:
         self._client = client
         self._history = history
         self._random = random
@@ -244,10 +244,10 @@ class ItemWorkload:
         self._history.unexpected.append(f"{self._history.now():.6f} {operation} {body}: {reply.error} {reply.body}")
         return None
 
-    def _done(self, operation: Operation, _reply: Reply, found: Value | Unknown) -> None:
+    def _done(self, operation: ItemOperation, _reply: Reply, found: Value | Unknown) -> None:
         self._history.end(operation, done=True, found=found)
 
-    def _still_possible(self, operation: Operation, reply: Reply) -> None:
+    def _still_possible(self, operation: ItemOperation, reply: Reply) -> None:
         """The answer rests on no entry of the log, so an earlier try that was lost sight of may still be done.
 
         Not before the last try was sent, though: had it been done by then, its operation id would have been found.

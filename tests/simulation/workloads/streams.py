@@ -7,8 +7,8 @@ from random import Random
 from typing import Any, NamedTuple
 
 from tests.simulation.workloads.client import Client, Reply
-from tests.simulation.workloads.history import Value
 from tests.simulation.workloads.items import name_of, value_of
+from trizone.scenario.checkers.history import Value
 
 LIMIT_MAX = 40
 _EXPIRED = "ExpiredIteratorException"

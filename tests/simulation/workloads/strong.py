@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.workloads.client import Reply
-from tests.simulation.workloads.history import UNKNOWN, History, Operation
 from tests.simulation.workloads.items import TABLE, name_of, value_of
 from trizone.dynamo.errors import OUTCOME_UNKNOWN
+from trizone.scenario.checkers.history import UNKNOWN, ItemHistory, ItemOperation
 
 KEYS: Final = ("one", "two", "three", "shelf/0", "shelf/1", "shelf/2")
 NOTHING: Final = "nothing"
@@ -23,11 +23,11 @@ CONDITION_FAILED: Final = "ConditionalCheckFailedException"
 
 
 @dataclass
-class StrongHistory(History):
+class StrongHistory(ItemHistory):
     """`refused`: writes whose answer said that they changed nothing. They are not among the operations."""
 
-    refused: list[Operation] = field(default_factory=list)
-    conflicts: list[Operation] = field(default_factory=list)
+    refused: list[ItemOperation] = field(default_factory=list)
+    conflicts: list[ItemOperation] = field(default_factory=list)
 
 
 class StrongWorkload:
@@ -115,11 +115,11 @@ class StrongWorkload:
                 if operation.key not in left:
                     self._history.end(operation, done=True)
 
-    def _begin(self, key: str, kind: Any, **asked: Any) -> Operation:
+    def _begin(self, key: str, kind: Any, **asked: Any) -> ItemOperation:
         token = f"{self._client.name}.{next(self._numbers)}"
         return self._history.begin(self._client.name, key, kind, value=token, **asked)
 
-    async def _call(self, operation: str, body: dict[str, Any], write: Operation | None = None) -> Reply | None:
+    async def _call(self, operation: str, body: dict[str, Any], write: ItemOperation | None = None) -> Reply | None:
         """The reply, if it is a success or a failed condition."""
         history = self._history
         named = {} if operation in ("ExecuteStatement", "BatchWriteItem") else {"TableName": self._table}
@@ -142,5 +142,5 @@ def _key(name: str) -> dict[str, Any]:
     return {"k": {"S": partition}, "s": {"S": place or "-"}}
 
 
-def _item(operation: Operation) -> dict[str, Any]:
+def _item(operation: ItemOperation) -> dict[str, Any]:
     return _key(operation.key) | {"v": {"S": operation.value}}

@@ -31,7 +31,7 @@ O = TypeVar("O", bound=Timed)  # noqa: E741
 S = TypeVar("S", bound=Hashable)
 
 
-class Search(ABC, Generic[O, S]):
+class OrderSearch(ABC, Generic[O, S]):
     """One search, from the state `initial`. Subclasses say what fits where."""
 
     def __init__(self, operations: Sequence[O], initial: S) -> None:

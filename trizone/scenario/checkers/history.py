@@ -26,7 +26,7 @@ UNKNOWN: Final = Unknown()
 
 
 @dataclass(slots=True, eq=False)
-class Operation:
+class ItemOperation:
     """One operation on one item.
 
     `found`: the value that it met, if the answer told: of a get what it read, of a put or a failed replace the old
@@ -56,29 +56,29 @@ class Operation:
 
 
 @dataclass
-class History:
+class ItemHistory:
     """All operations of a run, in order of their beginning."""
 
     now: Callable[[], float]
-    operations: list[Operation] = field(default_factory=list)
+    operations: list[ItemOperation] = field(default_factory=list)
     unexpected: list[str] = field(default_factory=list)
     """Answers that no client should ever get."""
 
-    def begin(self, client: str, key: str, kind: Kind, **asked: Any) -> Operation:
+    def begin(self, client: str, key: str, kind: Kind, **asked: Any) -> ItemOperation:
         """A client sends an operation."""
-        operation = Operation(client, key, kind, self.now(), **asked)
+        operation = ItemOperation(client, key, kind, self.now(), **asked)
         self.operations.append(operation)
         return operation
 
-    def end(self, operation: Operation, *, done: bool, found: Value | Unknown = UNKNOWN) -> None:
+    def end(self, operation: ItemOperation, *, done: bool, found: Value | Unknown = UNKNOWN) -> None:
         """The client has an answer."""
         operation.returned = self.now()
         operation.done = done
         operation.found = found
 
-    def strong_by_key(self) -> Iterator[tuple[str, list[Operation]]]:
+    def strong_by_key(self) -> Iterator[tuple[str, list[ItemOperation]]]:
         """Per item, everything but eventually consistent reads and reads without an answer."""
-        keys: dict[str, list[Operation]] = {}
+        keys: dict[str, list[ItemOperation]] = {}
         for operation in self.operations:
             if operation.kind == "get" and (operation.done is None or not operation.consistent):
                 continue

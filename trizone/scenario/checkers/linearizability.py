@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from tests.simulation.checkers.search import STEPS_MAX, Search, Undecided
-from tests.simulation.workloads.history import FOREVER, UNKNOWN, Operation, Value
+from trizone.scenario.checkers.history import FOREVER, UNKNOWN, ItemOperation, Value
+from trizone.scenario.checkers.search import STEPS_MAX, OrderSearch, Undecided
 
 __all__ = ["Stuck", "Undecided", "after", "check_item"]
 
@@ -16,9 +16,9 @@ class Stuck:
     """No order fits. `before`: the most operations that could be ordered; `value`: the item then; `next`: those of
     which none fitted."""
 
-    before: tuple[Operation, ...]
+    before: tuple[ItemOperation, ...]
     value: Value
-    next: tuple[Operation, ...]
+    next: tuple[ItemOperation, ...]
 
     def __str__(self) -> str:
         done = "\n".join(f"    {operation}" for operation in self.before[-12:])
@@ -26,7 +26,7 @@ class Stuck:
         return f"  after\n{done}\n  the item is {self.value}, and none of these fits:\n{stuck}"
 
 
-def after(operation: Operation, value: Value) -> tuple[bool, Value]:
+def after(operation: ItemOperation, value: Value) -> tuple[bool, Value]:
     """Whether the operation, as answered, can meet an item of this value, and the item's value then."""
     if operation.done and operation.found is not UNKNOWN and operation.found != value:
         return False, value
@@ -47,14 +47,14 @@ def after(operation: Operation, value: Value) -> tuple[bool, Value]:
             return value == operation.expected, operation.value
 
 
-def check_item(operations: Sequence[Operation], initial: Value = None, steps_max: int = STEPS_MAX) -> Stuck | None:
+def check_item(operations: Sequence[ItemOperation], initial: Value = None, steps_max: int = STEPS_MAX) -> Stuck | None:
     """None if the history is linearizable. Raises Undecided after `steps_max` steps."""
     search = _Search(operations, initial)
     return None if search.possible(steps_max) else Stuck(*search.best())
 
 
-class _Search(Search[Operation, Value]):
-    def __init__(self, operations: Sequence[Operation], initial: Value) -> None:
+class _Search(OrderSearch[ItemOperation, Value]):
+    def __init__(self, operations: Sequence[ItemOperation], initial: Value) -> None:
         super().__init__(operations, initial)
         observed = {value for each in operations for value in (each.found, each.expected)}
         self._effects = [
