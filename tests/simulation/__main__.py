@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import argparse
+import faulthandler
+import gc
 import multiprocessing
 import sys
+import tempfile
 import time
+import traceback
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from tests.simulation.harness.seeds import for_seed
+from tests.simulation.harness.trace import Trace
+from tests.simulation.reach.handlers import entered_in, node_handlers, record_to, report
 from tests.simulation.scenarios.backups import BackupsPlan, run_backups
 from tests.simulation.scenarios.clocks import draw_clocks, run_clocks
 from tests.simulation.scenarios.encryption import draw_encryption, run_encryption
@@ -24,6 +30,8 @@ from tests.simulation.scenarios.storm import Plan, run_storm
 from tests.simulation.scenarios.strong import draw_strong, run_strong
 from tests.simulation.scenarios.triggers import draw_triggers, run_triggers
 from tests.simulation.scenarios.vectors import draw_vectors, run_vectors
+from tests.simulation.swarm.plans import draw_swarm
+from tests.simulation.swarm.scenario import run_swarm
 
 SCENARIOS = {
     "storm": (lambda _: Plan(), run_storm),
@@ -38,6 +46,7 @@ SCENARIOS = {
     "scale": (draw_scale, run_scale),
     "lazy": (draw_lazy, run_lazy),
     "clocks": (draw_clocks, run_clocks),
+    "swarm": (draw_swarm, run_swarm),
 }
 """For each, the plan of a seed and the function that runs it."""
 HUNG_S = 1800
@@ -51,7 +60,7 @@ def main() -> int:
         choices=tuple(SCENARIOS),
         default="storm",
         help="one cluster, several, a strong table, many splits, overload, triggers, backups, keys, vectors, size, "
-        "lazy partitions or wrong clocks",
+        "lazy partitions, wrong clocks, or short storms that aim at recovery",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")
@@ -60,6 +69,7 @@ def main() -> int:
     parser.add_argument("--workers", type=int, default=2, help="processes")
     parser.add_argument("--in-memory", action="store_true", help="stores in memory instead of LMDB")
     parser.add_argument("--trace", type=Path, metavar="FILE", help="write the first seed's trace here")
+    parser.add_argument("--reached", type=Path, metavar="FILE", help="add the entered handlers to this record")
     options = parser.parse_args()
     run = _Runner(options.scenario, options.seconds, in_memory=options.in_memory)
     seeds = range(options.first, options.first + options.count)
@@ -67,8 +77,18 @@ def main() -> int:
         outcome = run(options.first, keep_trace=True)
         options.trace.write_text(outcome.trace.text())
         return _summary([outcome], time.process_time())
-    began, outcomes = time.monotonic(), []
-    with multiprocessing.Pool(min(options.workers, len(seeds))) as pool:
+    began = time.monotonic()
+    with tempfile.TemporaryDirectory() as folder:
+        reached = options.reached or Path(folder, "reached")
+        outcomes = _sweep(run, seeds, options, reached)
+        print(report(node_handlers(), entered_in(reached)))
+    return _summary(outcomes, time.monotonic() - began)
+
+
+def _sweep(run: _Runner, seeds: range, options: argparse.Namespace, reached: Path) -> list[Outcome]:
+    outcomes = []
+    reached.touch()  # a pool would replace a worker that cannot start, without end
+    with multiprocessing.Pool(min(options.workers, len(seeds)), _start_worker, (reached,)) as pool:
         results = pool.imap(partial(_run_before, time.time() + options.limit, run), seeds)
         for seed in seeds:
             try:
@@ -79,26 +99,32 @@ def main() -> int:
                 break
             outcomes.append(outcome)
             print(outcome.report() if outcome.violations else outcome, flush=True)
-    return _summary(outcomes, time.monotonic() - began)
+    return outcomes
+
+
+def _start_worker(reached: Path) -> None:
+    faulthandler.enable()
+    record_to(reached)
+    gc.freeze()
+    gc.set_threshold(50_000)  # as in the services
 
 
 def _run_before(deadline: float, run: _Runner, seed: int) -> Outcome | None:
     try:
         return run(seed) if time.time() < deadline else None
-    except Exception as error:
-        error.add_note(f"with seed {seed}")
-        raise
+    except Exception:
+        return Outcome(seed, "the run has raised", [traceback.format_exc()], Tally(), Trace(), run.scenario)
 
 
 class _Runner:
     """Runs of one plan, for a pool."""
 
     def __init__(self, scenario: str, seconds: float | None, *, in_memory: bool) -> None:
-        self._scenario = scenario
+        self.scenario = scenario
         self._changes = ({"in_memory": True} if in_memory else {}) | ({} if seconds is None else {"seconds": seconds})
 
     def __call__(self, seed: int, *, keep_trace: bool = False) -> Outcome:
-        plan_of, run = SCENARIOS[self._scenario]
+        plan_of, run = SCENARIOS[self.scenario]
         outcome = run(seed, replace(for_seed(plan_of(seed), seed), **self._changes))
         if not keep_trace:
             outcome.trace.forget()

@@ -42,6 +42,8 @@ class Bounds:
     """Without a success of one kind of request, from one router to one partition: 3 s to notice a lost batch."""
     staleness_s: float = 3.0
     """How long before an eventually consistent read a write that it misses may have been acknowledged."""
+    turn_s: float = 2 * PROBE_INTERVAL_S
+    """How long each router writes. The first does so for `staleness_s` more. Faults with relapses need long turns."""
 
 
 async def liveness_violations(cluster: SimulatedCluster, bounds: Bounds = Bounds()) -> list[str]:
@@ -95,9 +97,10 @@ class _Probes:
     async def run(self) -> list[str]:
         if not self._counters:
             return ["no running node knows a table with string keys, so nothing can be probed"]
+        turn_s = self._bounds.turn_s + self._bounds.staleness_s
         for writer in self._cluster.random("probes").sample(list(self._clients), len(self._clients)):
-            end = self._now() + self._bounds.staleness_s + 2 * PROBE_INTERVAL_S
-            await asyncio.gather(*self._turn(writer, end))
+            await asyncio.gather(*self._turn(writer, self._now() + turn_s))
+            turn_s = self._bounds.turn_s
         for router, errors in self._errors.items():
             if len(errors) > self._bounds.error_share * self._requests[router]:
                 self._found[f"errors: {router}"] = f"fails {len(errors)} of {self._requests[router]}: {errors[0]}"

@@ -7,17 +7,21 @@ partition keeps its disk, which is what the promise rests on.
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
+
+import lmdb
 
 from tests.simulation.checkers.replicas import replicas_of, topology_of
 from tests.simulation.harness.stores import first_item_keys
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.storage.errors import StoreBroken
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 if TYPE_CHECKING:
     from tests.simulation.faults.storm import Storm
-    from tests.simulation.harness.cluster import NodeMember
+    from tests.simulation.harness.cluster import NodeMember, SimulatedCluster
 
 
 async def full_disk(storm: Storm) -> None:
@@ -125,7 +129,11 @@ async def flipped_bit_in_a_row(storm: Storm) -> None:
     stores = [hosted.store for hosted in node.hosted_all() if isinstance(hosted.store, LmdbStore) and not hosted.locked]
     if not stores:
         return
-    store = storm.random.choice(stores)
+    with suppress(StoreBroken, lmdb.Error):  # another fault has made it unreadable
+        _flip_bit_in(storm, storm.random.choice(stores))
+
+
+def _flip_bit_in(storm: Storm, store: LmdbStore) -> None:
     found = first_item_keys(store, 50)
     if not found:
         return
@@ -139,21 +147,25 @@ async def flipped_bit_in_a_row(storm: Storm) -> None:
 def unlucky_node(storm: Storm) -> NodeMember | None:
     """A node of the one zone whose disks may lose something for good; None while a majority of some partition may be
     there. Replicas come to a zone that has one already when their own has no node left for as long as it takes."""
-    if any(_is_at_risk(storm, partition, members) for partition, members in replicas_of(storm.cluster).items()):
+    if is_indispensable(storm.cluster, storm.unlucky_zone):
         return None
     return storm.random.choice([node for node in storm.cluster.nodes if node.zone == storm.unlucky_zone])
 
 
-def _is_at_risk(storm: Storm, partition: int, members: list[HostedReplica]) -> bool:
+def is_indispensable(cluster: SimulatedCluster, zone: str) -> bool:
+    """Whether some partition may have no majority without this zone."""
+    return any(_is_at_risk(cluster, zone, partition, members) for partition, members in replicas_of(cluster).items())
+
+
+def _is_at_risk(cluster: SimulatedCluster, zone: str, partition: int, members: list[HostedReplica]) -> bool:
     """Whether the zone's voters, lost ones included, are half of those that have to agree, or more."""
-    record = topology_of(storm.cluster).partition(partition)
+    record = topology_of(cluster).partition(partition)
     if record is None or record.state is PartitionState.DROPPED:
         return False
     places = {place.replica: place.zone for place in record.replicas}
     newest = max((hosted.replica.membership for hosted in members), key=lambda membership: membership.version)
     return any(
-        2 * sum(places.get(voter, storm.unlucky_zone) == storm.unlucky_zone for voter in voters) >= len(voters) > 0
-        for voters in newest.sets()
+        2 * sum(places.get(voter, zone) == zone for voter in voters) >= len(voters) > 0 for voters in newest.sets()
     )
 
 

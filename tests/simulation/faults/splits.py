@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from contextlib import closing
+from contextlib import closing, suppress
 from itertools import count
 from typing import Final
 
@@ -16,6 +16,7 @@ from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.keys import HASH_SIZE, next_key
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.storage.errors import DAMAGE
 
 SUDDEN: Final = (
     *("kill node", "power loss", "power loss while writing", "kill while writing", "clean stop", "kill auto-admin"),
@@ -63,7 +64,8 @@ class Splitter:
 
     def _cut(self, hosted: HostedReplica) -> bytes:
         """At a row, just behind it, before its collection, at any hash, or left to the leader."""
-        with closing(hosted.store.scan(b"", b"")) as found:
+        rows = []
+        with suppress(*DAMAGE), closing(hosted.store.scan(b"", b"")) as found:
             rows = [key for key, _ in found]
         sizes = Counter(row[:HASH_SIZE] for row in rows)
         anywhere = self._random.randint(int.from_bytes(hosted.keys.first_hash), int.from_bytes(hosted.keys.last_hash))

@@ -66,6 +66,8 @@ DEFAULT_WEIGHTS: Final[Mapping[str, float]] = {
 JUMP_MAX = 15.0
 """Calendars stay within 30 s of each other: operation ids are remembered for 90 s of a partition's own clock."""
 
+Fault = Callable[["Storm"], Coroutine[Any, Any, None]]
+
 
 class Storm:
     """Breaks things; what is down comes up again by itself after a while. `counts`: faults by kind."""
@@ -90,6 +92,8 @@ class Storm:
         self.over = False
         self.keeps_down = False
         """Whether nothing is started again for now."""
+        self.kept_down: set[Member] = set()
+        """These machines are not, until `heal`."""
         self.is_held_back = False
         """Whether no fault is injected for now."""
         self._back: dict[str, float] = {}
@@ -127,7 +131,11 @@ class Storm:
             "lost clients": self._lost_clients,
         }
         for kinds in (disks.KINDS, keys.KINDS, members.KINDS, partitions.KINDS, readers.KINDS):
-            self._kinds |= {name: partial(fault, self) for name, fault in kinds.items()}
+            self.add_kinds(kinds)
+
+    def add_kinds(self, kinds: Mapping[str, Fault]) -> None:
+        """Add faults that `weights` may name."""
+        self._kinds |= {name: partial(fault, self) for name, fault in kinds.items()}
 
     def add_client(self, client: SimulatedClient) -> None:
         """Another one, whose connections may break as well."""
@@ -165,6 +173,7 @@ class Storm:
         while any(member.dying for member in self.cluster.members):  # noqa: ASYNC110  takes no time at all
             await asyncio.sleep(0)
         self.cluster.trace.note("healed")
+        self.kept_down.clear()
         self.cluster.network.mend()
         self.cluster.keys.mend()
         for client in self._clients:
@@ -187,7 +196,7 @@ class Storm:
         while not self.cluster.closed:
             await asyncio.sleep(0.05)
             for member in self.cluster.members:
-                if not member.down or self.keeps_down:
+                if not member.down or self.keeps_down or member in self.kept_down:
                     self._back.pop(member.name, None)
                 elif self.over or loop.time() >= self._back.setdefault(member.name, loop.time() + self._downtime()):
                     if isinstance(member, NodeMember) and member.needs_new_disk:

@@ -151,6 +151,7 @@ class NodeMember(Member):
         """Whether a failing disk is why this life may end with an error."""
         self.log_is_damaged = self.needs_new_disk = False
         """Whether bits of its log have flipped; and whether it could not start any more because of that."""
+        self.stores_are_damaged = False
         self._settings = StorageNodeSettings(
             cluster_id=CLUSTER_ID,
             region=cluster.place.region,
@@ -208,9 +209,11 @@ class NodeMember(Member):
         return self._watched_stores()
 
     def _watched_stores(self) -> WatchedStores:
-        return WatchedStores(
+        stores = WatchedStores(
             self.store_disk, f"{self.folder}/partitions", f"{self.folder}/trash", self.agreed_clock.wall
         )
+        stores.may_be_damaged = lambda: self.stores_are_damaged
+        return stores
 
     def crash_at(self, operation: str, skipped: int, *, power_lost: bool) -> None:
         """Crash before the disk's operation of this kind that follows `skipped` others."""
@@ -444,6 +447,8 @@ class SimulatedCluster:
         """What the nodes did in all their lives: elections won, snapshots taken and installed."""
         self.is_lazy = False
         """Whether services that start now have lazy partitions."""
+        self.restored: set[str] = set()
+        """The nodes that were given an older copy of their disk."""
         self.closed = False
         self.failures: list[str] = []
         self.server_errors: list[str] = []

@@ -5,11 +5,12 @@ So no epoch is led twice, whether by two replicas or by two lives of one.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from contextlib import contextmanager
 from typing import Any
 from unittest.mock import patch
 
+from tests.support.simulated.process import current_process
 from trizone.replication.messages import Message, VoteReply
 from trizone.storagenode.events import NodeEvents
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -19,7 +20,9 @@ from trizone.storagenode.replicas.registry import Replicas
 class Promises:
     """The latest vote of every replica. `wrong`: those that were forgotten, and epochs that were led twice."""
 
-    def __init__(self) -> None:
+    def __init__(self, restored: Container[str] = ()) -> None:
+        """The `restored` nodes do forget votes. Their roll call must keep an epoch from being led twice."""
+        self._restored = restored
         self.wrong: list[str] = []
         self._votes: dict[tuple[int, int], tuple[int, int]] = {}
         self._led: set[tuple[int, int]] = set()
@@ -52,6 +55,8 @@ class Promises:
             yield
 
     def _check(self, partition: int, replica: int, epoch: int, vote: int) -> None:
+        if self._restored and current_process().name in self._restored:
+            return
         promised = self._votes.get((partition, replica), (0, 0))
         if epoch < promised[0] or (epoch == promised[0] and vote != promised[1]):
             self.wrong.append(

@@ -18,6 +18,10 @@ OFTEN = Schedule(idle_s=0.6, age_max_s=2.0, pause_s=0.4, large_bytes=40 << 10, b
 class WatchedStores(LmdbStores):
     """Tells its `PowerCutDisk` of the syncs that LMDB makes itself."""
 
+    def may_be_damaged(self) -> bool:
+        """Whether a fault, and not a wrong checkpoint, may have broken a tree."""
+        return False
+
     def open(self, partition: int, replica: int) -> LmdbStore:
         """As always."""
         return self._watched(super().open(partition, replica), partition, replica)
@@ -29,7 +33,9 @@ class WatchedStores(LmdbStores):
     def roll_back(self, partition: int, replica: int) -> bool:
         """A broken tree fails the start, before LMDB can end the test's process on it."""
         is_kept = super().roll_back(partition, replica)
-        assert not (is_kept and (damage := self.structural_damage(partition, replica))), damage
+        if is_kept and not self.may_be_damaged():
+            damage = self.structural_damage(partition, replica)
+            assert not damage, damage
         return is_kept
 
     def _watched(self, store: LmdbStore, partition: int, replica: int) -> LmdbStore:

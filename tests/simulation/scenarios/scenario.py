@@ -7,7 +7,7 @@ import asyncio
 import tempfile
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -29,6 +29,7 @@ from tests.simulation.harness.trace import Trace
 from tests.simulation.harness.work_costs import charged_work
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.catalog.topology import MembershipChange
+from trizone.storagenode.storage.errors import DAMAGE
 
 START_SECONDS = 10.0
 SERVES_AGAIN_SECONDS = 5.0
@@ -37,7 +38,8 @@ lost, as long for an election and its lease wait."""
 MOVED_SECONDS = 90.0
 """Within so long after healing replicas that were lost, or have to move, are where they should be."""
 MOVING = ("wiped disk", "flipped bit in the log", "drained node")
-DAMAGING = ("flipped bit in a row", "flipped bit in the log", "flipped bit in a snapshot")
+SCRUBBED = ("flipped bit in a row", "flipped bit in the log", "damaged page", "aimed page damage")
+DAMAGING = (*SCRUBBED, "flipped bit in a snapshot")
 REPAIRED_SECONDS = 20.0
 """Within so long after healing the scrub has found what is damaged, and it is made anew."""
 
@@ -101,6 +103,10 @@ class Scenario(ABC):
         """Inject faults while the clients work. Raises Failed."""
         await self.storm.run(self._plan.seconds)
 
+    async def heal(self) -> None:
+        """End the faults, while the clients finish their last steps. Raises Failed."""
+        await self.storm.heal()
+
     async def main(self) -> None:
         """All phases."""
         try:
@@ -116,7 +122,7 @@ class Scenario(ABC):
             await self.look()
             await self._repaired()
             await self.settled(MOVED_SECONDS)  # replicas may have been moved, or another one lead, since the last look
-            self.violations += unequal_replicas(self.cluster)
+            self.violations += self._differences()
             self.check()
             await self.cluster.until(lambda: not left_over(self.cluster), MOVED_SECONDS, step=0.5)
             self.violations += left_over(self.cluster)
@@ -147,7 +153,7 @@ class Scenario(ABC):
             working.append(asyncio.ensure_future(turn_on_encryption(self.storm, self._plan.plain_seconds)))
         await self.disturb()
         over.set()
-        await self.storm.heal()
+        await self.heal()
         await asyncio.wait(working)  # which takes them no longer than their timeout
         for task in working:
             task.result()
@@ -187,9 +193,15 @@ class Scenario(ABC):
 
     async def _repaired(self) -> None:
         """What bits have flipped in is found, and made anew; what is left then is a violation."""
-        if self.storm.counts["flipped bit in a row"] or self.storm.counts["flipped bit in the log"]:
-            await self.cluster.until(lambda: not any(unequal_replicas(self.cluster)), REPAIRED_SECONDS, step=0.5)
+        if any(self.storm.counts[kind] for kind in SCRUBBED):
+            await self.cluster.until(lambda: not any(self._differences()), REPAIRED_SECONDS, step=0.5)
             await self.settled(SERVES_AGAIN_SECONDS)
+
+    def _differences(self) -> Iterator[str]:
+        try:
+            yield from unequal_replicas(self.cluster)
+        except DAMAGE as error:
+            yield f"a store is still damaged: {error}"
 
     async def settled(self, seconds: float) -> None:
         """Wait until every partition serves with equal replicas. Raises Failed.
@@ -268,7 +280,7 @@ def run_scenario(make: Callable[[Path], R], mutate: Mutate = nullcontext) -> R:
     with tempfile.TemporaryDirectory(prefix="trizone-simulation-", dir=fast_folder()) as folder, mutate():
         run = make(Path(folder))
         # Reports to auto-admin carry the process's id, which would differ from run to run.
-        promises, leases = Promises(), Leases(run.cluster)
+        promises, leases = Promises(run.cluster.restored), Leases(run.cluster)
         with (
             patch("os.getpid", return_value=1),
             charged_work(run._plan.work_cost),

@@ -1,0 +1,133 @@
+"""Damaged pages and snapshots, lost stores and restored disks, in the one zone whose disks may lose data."""
+
+from __future__ import annotations
+
+import struct
+import threading
+from contextlib import suppress
+from copy import deepcopy
+from typing import Final
+
+from msgspec.structs import replace
+
+from tests.simulation.faults.disks import unlucky_node
+from tests.simulation.faults.lasting import machines_in
+from tests.simulation.faults.lost_writes import roll_back
+from tests.simulation.faults.storm import Fault, Storm
+from tests.simulation.harness.cluster import Member, NodeMember
+from tests.support.damage.pages import WRONG_TRANSACTIONS, Pages, change_last_transaction, damaged, put_back
+
+LATER_PAGE, LOCK_FILE = "leaf of a later transaction", "lock file"
+PAGE_DAMAGES: Final = (
+    *(f"{field}: flipped" for field in ("leaf key", "leaf key kind", "leaf value", "branch key")),
+    *(LATER_PAGE, LOCK_FILE),
+)
+"""Those that neither crash LMDB, and with it the simulation, nor may give wrong answers until the next scrub."""
+PAGE_TRANSACTION: Final = 8
+"""An offset in a page's header."""
+ROLL_CALL_S: Final = 30.0
+"""A restored disk is safe if a peer that knows better answers during the roll call, so this outlasts a storm."""
+
+
+def damage_page(storm: Storm, node: Member | None) -> None:
+    """Damage one of the node's stores, whether it runs or not."""
+    if not _may_lose_data(storm, node) or node.folder is None:
+        return
+    if not (paths := sorted(node.folder.glob("partitions/*/data.mdb"))):
+        return
+    _let_copies_finish()
+    path, damage = storm.random.choice(paths), storm.random.choice(PAGE_DAMAGES)
+    storm.cluster.trace.note(f"{node.name} has damage in {path.parent.name}: {damage}")
+    node.stores_are_damaged = True
+    with suppress(struct.error, OverflowError, RecursionError, FileNotFoundError):  # a power cut has left no tree
+        pages = Pages(path.read_bytes())
+        if damage == LOCK_FILE:
+            change_last_transaction(path.with_name("lock.mdb"), storm.random.choice(WRONG_TRANSACTIONS))
+        elif damage == LATER_PAGE:
+            content = bytearray(pages.data)
+            struct.pack_into("<Q", content, storm.random.choice(pages.pages["leaf"]) + PAGE_TRANSACTION, 1 << 40)
+            put_back(path, content)
+        else:
+            put_back(path, damaged(pages, pages, damage, storm.random))
+        storm.cluster.totals["damaged pages"] += 1
+
+
+def damage_snapshots(storm: Storm, node: Member | None) -> None:
+    """Flip a bit in each of the node's snapshots, those that it is writing included."""
+    if not _may_lose_data(storm, node):
+        return
+    storm.cluster.trace.note(f"{node.name} has damage in its snapshots")
+    for path in node.disk.files():
+        if "/snapshots/" in path and ".data" in path and (size := node.disk.size_of(path)):
+            node.disk.flip_bit(path, storm.random.randrange(size), storm.random.randrange(8))
+
+
+async def damaged_page(storm: Storm) -> None:
+    """The node repairs its store from its own files, or after their damage from a peer."""
+    node = unlucky_node(storm)
+    damage_page(storm, node)
+    if storm.random.random() < 0.4:
+        damage_snapshots(storm, node)
+    if node is not None and storm.random.random() < 0.2:
+        await node.crash()
+
+
+async def lost_stores(storm: Storm) -> None:
+    """A power cut finds no checkpoints, and in the unlucky zone perhaps no intact snapshots either."""
+    node = storm.random.choice((storm.node(), unlucky_node(storm) or storm.node()))
+    if storm.random.random() < 0.6:
+        damage_snapshots(storm, node)
+    await node.crash(power_lost=True)
+    if node.down:
+        node._forget_stores()
+
+
+async def restored_disk(storm: Storm) -> None:
+    """A running node's volume is copied, and later put back. A node that then refuses to start gets an empty one."""
+    if (node := unlucky_node(storm)) is None:
+        return
+    original, disk, store_disk = node.disk, deepcopy(node.disk), deepcopy(node.store_disk)
+    files = {path: path.read_bytes() for path in node.folder.rglob("*") if path.is_file()} if node.folder else {}
+    if not await storm.last(0.05, 2.0) or not _may_lose_data(storm, node) or node.disk is not original:
+        return
+    await node.crash(power_lost=True)
+    if not node.down:
+        return
+    storm.cluster.trace.note(f"{node.name} gets an older copy of its disk")
+    node._forget_stores()
+    for path, content in files.items():
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content)
+    node.store_disk, disk.fault, disk.capacity = store_disk, None, None
+    node._settings = replace(node._settings, roll_call_seconds=ROLL_CALL_S)
+    storm.cluster.restored.add(node.name)
+    storm.cluster.totals["restored disks"] += 1
+    roll_back(node, disk)
+
+
+async def wiped_auto_admin(storm: Storm) -> None:
+    """It rejoins the other members, or takes the catalog from the nodes if there are none."""
+    for member in machines_in(storm.cluster, storm.unlucky_zone):
+        if member in storm.cluster.auto_admins:
+            await member.crash(power_lost=True)
+            if member.down:
+                member.lose_disk()
+
+
+def _may_lose_data(storm: Storm, node: Member | None) -> bool:
+    return isinstance(node, NodeMember) and node.zone == storm.unlucky_zone and unlucky_node(storm) is not None
+
+
+def _let_copies_finish() -> None:
+    """A copy runs in a real thread. Whether it sees the damage must not depend on that thread's speed."""
+    for thread in threading.enumerate():
+        if thread.name == "lmdb-copy":
+            thread.join(1.0)  # after that it waits for its reader
+
+
+KINDS: Final[dict[str, Fault]] = {
+    "damaged page": damaged_page,
+    "lost stores": lost_stores,
+    "restored disk": restored_disk,
+    "wiped auto-admin": wiped_auto_admin,
+}

@@ -1,0 +1,127 @@
+"""A short storm, after which one zone keeps a fault and the cluster must be live. Then all is healed and checked."""
+
+from __future__ import annotations
+
+from collections import ChainMap
+from collections.abc import Iterator
+from contextlib import nullcontext
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from tests.simulation.checkers.liveness import liveness_violations
+from tests.simulation.checkers.replicas import IN_USE, describe, replicas_of, topology_of
+from tests.simulation.faults.disks import is_indispensable
+from tests.simulation.faults.lasting import LASTING, machines_in
+from tests.simulation.harness.shape import ZONES
+from tests.simulation.scenarios.scenario import MOVED_SECONDS, Failed, Mutate, Outcome, run_scenario
+from tests.simulation.scenarios.storm import ItemScenario
+from tests.simulation.swarm import damage
+from tests.simulation.swarm.disk_calls import DiskCalls
+from tests.simulation.swarm.disk_errors import DiskErrors
+from tests.simulation.swarm.plans import SwarmPlan, draw_swarm
+from tests.simulation.swarm.thresholds import LOWERED, lowered
+from tests.simulation.workloads.items import TABLE
+
+LOSING_LOGS: Final = ("wiped disk", "restored disk", "flipped bit in the log")
+LOG_REPLICAS_S: Final = 15.0
+
+
+def run_swarm(seed: int, plan: SwarmPlan | None = None, mutate: Mutate = nullcontext) -> Outcome:
+    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
+    plan = plan or draw_swarm(seed)
+    with lowered(ChainMap(*map(LOWERED.get, plan.thresholds))):
+        outcome = run_scenario(lambda folder: _Swarm(seed, plan, folder), mutate).outcome()
+    return replace(outcome, about=f"{outcome.about}; {plan}", scenario="swarm")
+
+
+class _Swarm(ItemScenario):
+    _plan: SwarmPlan
+
+    def __init__(self, seed: int, plan: SwarmPlan, folder: Path) -> None:
+        super().__init__(seed, plan, folder)
+        self._calls = DiskCalls(self.cluster)
+        errors = DiskErrors(self.storm, self._calls)
+        aimed = {"aimed page damage": damage.damage_page, "aimed snapshot damage": damage.damage_snapshots}
+        self.storm.add_kinds(damage.KINDS | errors.kinds | {name: errors.aimed(each) for name, each in aimed.items()})
+
+    async def main(self) -> None:
+        with self._calls.watch():
+            await super().main()
+
+    async def prepare(self) -> None:
+        """Write enough for a tree of some pages, and for a log that can be trimmed."""
+        await super().prepare()
+        for number in range(12):
+            item = {"k": {"S": f"first-{number}"}, "s": {"S": "-"}, "n": {"N": "0"}, "padding": {"S": "x" * 1500}}
+            await self.clients[0].call("PutItem", {"TableName": TABLE, "Item": item})
+
+    async def _break(self) -> None:
+        if self._plan.log_replicas:
+            await self._bring_in_log_replicas()
+        await super()._break()
+
+    async def _bring_in_log_replicas(self) -> None:
+        cluster = self.cluster
+        zone = ZONES[cluster.shape.zones.index(3)]
+        node = next(node for node in cluster.nodes if node.zone == zone and node.hosted_all())
+
+        def stand_in() -> bool:
+            return any(hosted.replica.log_only for each in cluster.nodes for hosted in each.hosted_all())
+
+        async def bring_back() -> None:
+            await self.storm.last(0.0, self._plan.seconds)
+            self.storm.kept_down.discard(node)
+
+        self.storm.kept_down.add(node)
+        await node.crash()
+        if not await cluster.until(stand_in, LOG_REPLICAS_S, step=0.1):
+            raise Failed(f"no log replica stands in for {node.name}:\n{describe(cluster)}")
+        cluster.totals["storms with log replicas"] += 1
+        cluster.start_work(bring_back())
+
+    async def heal(self) -> None:
+        """Let one zone keep a fault, as soon as the nodes have read their disks and show that it can be spared."""
+        cluster, storm, lasting = self.cluster, self.storm, self._plan.lasting
+        await storm.heal()
+        if not await cluster.until(lambda: any(self._spare_zones()), MOVED_SECONDS, step=0.005):
+            raise Failed(f"the cluster never again survives the loss of a zone:\n{describe(cluster)}")
+        zone = storm.random.choice(list(self._spare_zones()))
+        storm.counts[f"lasting {lasting}"] += 1
+        cluster.totals["lasting faults beside the damaged zone"] += zone != storm.unlucky_zone
+        cluster.trace.note(f"lasting fault in {zone}: {lasting}")
+        async with LASTING[lasting](storm, machines_in(cluster, zone)):
+            if found := await liveness_violations(cluster):
+                self.violations += [f"with {lasting} in {zone}:", *found]
+        await storm.heal()
+
+    def _spare_zones(self) -> Iterator[str]:
+        """Yield the zones without which progress is promised."""
+        cluster, storm = self.cluster, self.storm
+        keeps_logs = not any(storm.counts[kind] for kind in LOSING_LOGS)
+        for zone in ZONES:
+            if not all(each.node and each.node.address for each in cluster.nodes if each.zone != zone):
+                continue
+            if not is_indispensable(cluster, zone) and (zone == storm.unlucky_zone or (keeps_logs and self._overlap())):
+                yield zone
+
+    def _overlap(self) -> bool:
+        """Whether any replica's state and any other's log add up to all data, since the unlucky one may be damaged."""
+        replicas = replicas_of(self.cluster)
+        for partition in topology_of(self.cluster).partitions.values():
+            logs = [hosted.replica for hosted in replicas.get(partition.id, ())]
+            if partition.state in IN_USE and (
+                len(logs) < len(partition.replicas)
+                or any(each.log_only for each in logs)
+                or min(each.durable for each in logs) < max(each.first_position for each in logs) - 1
+            ):
+                return False
+        return True
+
+    async def settled(self, seconds: float) -> None:
+        """A repair that has failed backs off, so equal replicas may take as long as a move."""
+        await super().settled(max(seconds, MOVED_SECONDS))
+
+    async def look(self) -> None:
+        await self._repaired()
+        await super().look()
