@@ -35,6 +35,7 @@ from trizone.storagenode.state.clock_history import (
 )
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.encrypted import ENCRYPTED, decrypt_payload
+from trizone.storagenode.state.commands.forgetting import ForgetCommand, save_forgotten
 from trizone.storagenode.state.commands.indexes import IndexWriteCommand, ReadCommand, TouchCommand
 from trizone.storagenode.state.commands.regions import (
     ClockCommand,
@@ -94,6 +95,7 @@ class WriteBatchBuilder:
         self.batch = WriteBatch(before)
         self.ids: list[int] = []  # the operation ids to remember, so that retries are recognised
         self._positions: list[int] = []  # the log position of each id
+        self.forgotten = 0  # the position of this batch's last FORGET entry, if any
         self.schema: Table | None = None  # set only if an entry of this batch changes the schema
         self.local = local
         self.marks = MarkUpdates(marks, self.batch)
@@ -181,6 +183,10 @@ class WriteBatchBuilder:
                 return 0
             case RewindCommand() | FloorCommand():
                 self._add_clock_command(command, position)
+                return 0
+            case ForgetCommand():
+                self.forgotten, self.ids, self._positions = position, [], []
+                save_forgotten(position, self.batch)
                 return 0
 
     def _add_clock_command(self, command: RewindCommand | FloorCommand, position: int) -> None:

@@ -207,6 +207,8 @@ class PartitionMachine:
         return builder.batch.applied.position if self._may_have_changes else 0
 
     def _after_apply(self, builder: WriteBatchBuilder) -> None:
+        if builder.forgotten:
+            self.deduplication.applied.forget_all(builder.forgotten)
         row = builder.batch.operation_ids
         if row is not None:
             self.deduplication.applied.add_all(*row)

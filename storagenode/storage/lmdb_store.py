@@ -277,9 +277,9 @@ class LmdbStore:
             with closing(rows):
                 walk.take(rows if first is None else chain((first,), rows), rows_max)
 
-    def operation_ids(self) -> Iterator[OperationIdRow]:
-        """Yield all operation id rows, in order of position."""
-        low, high = layout.OPERATION_IDS, layout.prefix_end(layout.OPERATION_IDS)
+    def operation_ids(self, first_position: int = 0) -> Iterator[OperationIdRow]:
+        """Yield the operation id rows that begin at `first_position` or later, in order of position."""
+        low, high = layout.operation_ids_key(first_position), layout.prefix_end(layout.OPERATION_IDS)
         with closing(self.rows(low, high)) as rows:
             for key, value in rows:
                 yield layout.decode_operation_ids(key, value)

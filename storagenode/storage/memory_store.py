@@ -121,9 +121,11 @@ class MemoryStore:
 
         return look
 
-    def operation_ids(self) -> Iterator[OperationIdRow]:
-        """All operation id rows, in order of position."""
-        for key, value in self._range(layout.OPERATION_IDS, layout.prefix_end(layout.OPERATION_IDS)):
+    def operation_ids(self, first_position: int = 0) -> Iterator[OperationIdRow]:
+        """Yield the operation id rows that begin at `first_position` or later, in order of position."""
+        for key, value in self._range(
+            layout.operation_ids_key(first_position), layout.prefix_end(layout.OPERATION_IDS)
+        ):
             yield layout.decode_operation_ids(key, value)
 
     def persist(self) -> None:

@@ -130,8 +130,8 @@ class StoreRows(Protocol):
         memory."""
         ...
 
-    def operation_ids(self) -> Iterator[OperationIdRow]:
-        """All operation id rows kept, in order of position."""
+    def operation_ids(self, first_position: int = 0) -> Iterator[OperationIdRow]:
+        """Yield the operation id rows that begin at `first_position` or later, in order of position."""
         ...
 
 

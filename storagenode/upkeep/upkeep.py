@@ -14,6 +14,7 @@ from trizone.storagenode.upkeep.checkpointing import Checkpointing
 from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.restoring import restore_postponed
+from trizone.storagenode.upkeep.retry_expiry import RetryExpiry
 from trizone.storagenode.upkeep.rewinding import Rewinding
 from trizone.storagenode.upkeep.scrub import Scrub
 from trizone.storagenode.upkeep.settling import TransactionResolver
@@ -34,6 +35,7 @@ class NodeUpkeep:
         self.rewinding = Rewinding(parts)
         self.loops = [self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run]
         self.loops += [self.rewinding.run, partial(restore_postponed, parts, snapshots.copier)]
+        self.loops.append(RetryExpiry(parts).run)
         if not parts.settings.ephemeral:
             checkpointing = Checkpointing(parts, schedule)
             self.loops += [checkpointing.run_checks, checkpointing.run_syncs]

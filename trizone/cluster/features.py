@@ -129,6 +129,9 @@ class Feature(IntEnum):
     AGREED_TIME = 34
     """Storage nodes answer `Node/Time`, and every process uses its region's agreed time instead of its own calendar."""
 
+    QUIET_PARTITIONS = 35
+    """The FORGET entry, with which a partition without writes forgets its operation ids."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

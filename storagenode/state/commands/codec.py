@@ -14,6 +14,7 @@ Layout, little endian, after one byte of format version and one byte of command:
 * EXPIRY: see `expiry`.
 * SEAL: see `lineage`.
 * REWIND, FLOOR: see `clock_history`.
+* FORGET: see `forgetting`.
 * REGIONAL, TOMBSTONES, CLOCK, CUT_OFF: see `regions`.
 
 An encrypted table wraps them: see `encrypted`.
@@ -31,7 +32,7 @@ import msgspec
 
 from trizone.storagenode.state import clock_history, expiry, lineage
 from trizone.storagenode.state.changes import stream_shards
-from trizone.storagenode.state.commands import indexes, transactions
+from trizone.storagenode.state.commands import forgetting, indexes, transactions
 from trizone.storagenode.state.commands import regions as regional
 from trizone.storagenode.state.commands import transaction_groups as groups
 from trizone.storagenode.state.commands import writes as writes_command
@@ -85,6 +86,7 @@ Command: TypeAlias = (
     | lineage.SealCommand
     | clock_history.RewindCommand
     | clock_history.FloorCommand
+    | forgetting.ForgetCommand
 )
 
 
@@ -123,6 +125,7 @@ _DECODERS: dict[bytes, Callable[[bytes], Command]] = {
     bytes((FORMAT_VERSION, lineage.SEAL)): lineage.decode_seal,
     bytes((FORMAT_VERSION, clock_history.REWIND)): clock_history.decode_rewind,
     bytes((FORMAT_VERSION, clock_history.FLOOR)): clock_history.decode_floor,
+    forgetting.FORGET_PAYLOAD: lambda _: forgetting.ForgetCommand(),
 }
 
 

@@ -15,6 +15,7 @@ from itertools import takewhile
 
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.state.commands.codec import Command, WriteCommand
+from trizone.storagenode.state.commands.forgetting import load_forgotten
 from trizone.storagenode.state.commands.transaction_groups import PreparesCommand
 from trizone.storagenode.state.commands.transactions import PrepareCommand
 from trizone.storagenode.state.commands.writes import WritesCommand
@@ -42,9 +43,9 @@ class Deduplication:
         self._store = store
         self.in_flight: InFlight[int, Result | WritesCommand | PreparesCommand] = in_flight.new_map()
         self.unwritten: UnwrittenAnswers = UnwrittenAnswers() if parent is None else parent.unwritten.copy()
-        self.applied: OperationIds = OperationIds() if parent is None else parent.applied.copy()
+        self.applied: OperationIds = OperationIds(load_forgotten(store)) if parent is None else parent.applied.copy()
         if parent is None:
-            for row in store.operation_ids():
+            for row in store.operation_ids(self.applied.first_position):
                 self.applied.add_all(*row)
 
     def earlier_answer(self, call: WriteCall, request_id: str, tag: int) -> Repeat | Answer | None:

@@ -2,6 +2,7 @@
 
 Two generations of 90 s of the partition's own clock (the stamps of its entries): an id is remembered for at least one
 and at most two. Generations begin at whole multiples of 90 s, so that replicas, restarts and snapshots agree on them.
+Only writes advance that clock, so a quiet partition forgets its ids by an entry (`upkeep/retry_expiry.py`).
 
 A rewind of the clock forgets nothing, and neither does the return to the time that it left. Any other jump forward
 counts as time that has passed, so a retry across it can execute again.
@@ -10,7 +11,7 @@ counts as time that has passed, so a retry across it can execute again.
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 GENERATION_MS: Final = 90_000
@@ -77,13 +78,18 @@ class _Generation:
 class OperationIds:
     """Operation id → position of its entry. Ids are 64-bit and evenly spread; 0 stands for none."""
 
-    __slots__ = ("_current", "_generation_ends_ms", "_older", "_rewound_from")
+    __slots__ = ("_current", "_generation_ends_ms", "_older", "_rewound_from", "last_position")
 
-    def __init__(self) -> None:
-        self._older = _Generation(-1, 0)
-        self._current = _Generation(-1, 0)
+    def __init__(self, first_position: int = 0) -> None:
+        self.forget_all(first_position)
+
+    def forget_all(self, position: int) -> None:
+        """Start over without ids. Later ones must follow `position`."""
+        self._older = _Generation(-1, position)
+        self._current = _Generation(-1, position)
         self._generation_ends_ms = 0
         self._rewound_from = 0  # the generation that a rewind has left, until the clock reaches it again
+        self.last_position = 0  # of the newest id
 
     def __len__(self) -> int:
         return self._older.count + self._current.count
@@ -94,13 +100,14 @@ class OperationIds:
         other._older, other._generation_ends_ms = self._older, self._generation_ends_ms
         other._current = _Generation(current.number, current.first_position)
         other._rewound_from = self._rewound_from
+        other.last_position = self.last_position
         other._current.count = current.count
         other._current.buckets = {bits: bucket.copy() for bits, bucket in current.buckets.items()}
         return other
 
-    def add_all(self, stamp_ms: int, ids: Iterable[int], positions: Iterable[int]) -> None:
+    def add_all(self, stamp_ms: int, ids: Iterable[int], positions: Sequence[int]) -> None:
         """These operations were done by the entries at these positions, the last of them stamped `stamp_ms`. Positions
-        never fall; no id is 0."""
+        never fall. There is at least one id, and none is 0."""
         if self._rewound_from or stamp_ms < self._generation_ends_ms - 2 * GENERATION_MS:
             self._follow_rewind(stamp_ms // GENERATION_MS)
         current, buckets, first = self._current, self._current.buckets, self._current.first_position
@@ -115,6 +122,7 @@ class OperationIds:
             else:
                 bucket += slot
             current.count += 1
+        self.last_position = positions[-1]
 
     def knows_any(self, ids: Iterable[int]) -> bool:
         """Whether any of these operations is remembered."""

@@ -4,7 +4,7 @@ A successful write records its operation id in the log; a failed or no-op write 
 other writes could then succeed, although the client saw a different result. This applies to single writes, batches and
 transactions, whatever the cause of the failure.
 
-The cache is in memory and lasts for one leadership term. A former leader refuses late duplicates anyway.
+The cache is in memory and lasts for one leadership term at most. A former leader refuses late duplicates anyway.
 """
 
 from __future__ import annotations
@@ -42,6 +42,7 @@ class UnwrittenAnswers:
         self._current: dict[int, Unwritten] = {}
         self._older: dict[int, Unwritten] = {}
         self._bytes = 0
+        self._has_overflowed = False  # since the last `expire`
 
     def get(self, operation_id: int) -> Unwritten:
         """The operation's record, which is empty if there is none."""
@@ -80,13 +81,21 @@ class UnwrittenAnswers:
         size = unwritten.answer.reply.ByteSize() if unwritten.answer else 0
         if len(self._current) >= GENERATION_ANSWERS or self._bytes + size > GENERATION_BYTES:
             self._older, self._current, self._bytes = self._current, {}, 0
+            self._has_overflowed = True
         self._current[operation_id] = unwritten
         self._bytes += size
+
+    def expire(self) -> None:
+        """Drop the older generation, unless it has answers from after the previous call."""
+        if not self._has_overflowed:
+            self._older, self._current, self._bytes = self._current, {}, 0
+        self._has_overflowed = False
 
     def copy(self) -> UnwrittenAnswers:
         """An independent copy."""
         other = UnwrittenAnswers()
         other._current, other._older, other._bytes = self._current.copy(), self._older.copy(), self._bytes
+        other._has_overflowed = True  # the copy may be expired just after its original
         return other
 
     def clear(self) -> None:

@@ -327,3 +327,15 @@ def test_answers_without_an_entry_are_remembered_within_bounds() -> None:
         answers.add(operation_id, small)
     remembered = sum(answers.find(operation_id, 0) is not None for operation_id in range(1, 3 * GENERATION_ANSWERS))
     assert GENERATION_ANSWERS <= remembered <= 2 * GENERATION_ANSWERS
+
+
+@pytest.mark.parametrize("later_answers", [0, 5_000])
+def test_an_unwritten_answer_outlives_one_expiry_but_not_three(later_answers) -> None:
+    answers, answer = UnwrittenAnswers(), Answer(storage_pb2.WriteReply(), 0)
+    for operation_id in range(1, later_answers + 2):
+        answers.add(operation_id, answer)
+    answers.expire()
+    assert answers.knows_any([1])
+    answers.expire()
+    answers.expire()
+    assert not answers.knows_any(range(1, later_answers + 2))

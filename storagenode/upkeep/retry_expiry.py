@@ -1,0 +1,54 @@
+"""Frees the memory with which a partition recognises retries, once no later writes push its contents out."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final, NamedTuple
+
+from trizone.cluster.features import Feature
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.state.commands.forgetting import FORGET_PAYLOAD
+
+QUIET_S: Final = 120.0
+"""More than the 90 s for which a retry is recognised. The event loop measures it, so no calendar can shorten it."""
+
+
+class LastWrite(NamedTuple):
+    """What a leader knows of its operation ids. It changes with every new id and every election."""
+
+    partition: int
+    epoch: int
+    position: int
+
+
+class RetryExpiry:
+    """Proposes one FORGET entry for each partition whose ids have stayed the same for `QUIET_S`."""
+
+    def __init__(self, parts: NodeParts) -> None:
+        self._replicas = parts.replicas
+        self._topology = parts.topology
+
+    async def run(self) -> None:
+        """Check all replicas at intervals, until cancelled."""
+        seen: set[LastWrite] = set()
+        while True:
+            await asyncio.sleep(QUIET_S)
+            seen_before, seen = seen, set()
+            for hosted in self._replicas:
+                hosted.partition.deduplication.unwritten.expire()
+                if not self._may_forget(hosted):
+                    continue
+                ids = hosted.partition.deduplication.applied
+                last = LastWrite(hosted.partition_id, hosted.replica.epoch, ids.last_position)
+                seen.add(last)
+                if last in seen_before:
+                    hosted.propose(FORGET_PAYLOAD)
+                    await asyncio.sleep(0)
+
+    def _may_forget(self, hosted: HostedReplica) -> bool:
+        """Return whether this leader has ids, and has applied all that precede its next entry."""
+        known = hosted.partition.deduplication
+        if not known.applied or known.in_flight:
+            return False
+        return hosted.owns_keys and not hosted.out_of_space and self._topology().enabled(Feature.QUIET_PARTITIONS)
