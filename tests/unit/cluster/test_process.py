@@ -127,6 +127,36 @@ def test_a_service_returns_the_memory_of_a_burst() -> None:
     assert done.returncode == 0, done.stderr
 
 
+AFTER_A_BURST = """
+import os, sys, threading, lmdb
+from trizone.cluster.runtime import allocator
+def resident_megabytes():
+    allocator.malloc_trim(0)
+    return int(open("/proc/self/statm").read().split()[1]) * os.sysconf("SC_PAGE_SIZE") >> 20
+def burst():
+    return [b"x" * 60_000 for _ in range(200)][-1]
+def in_a_thread():
+    thread = threading.Thread(target=burst)
+    thread.start()
+    thread.join()
+def before_stores_open():
+    kept.append(burst())
+    for number in range(5):
+        with allocator.separate_mappings():
+            kept.append(lmdb.open(f"{sys.argv[2]}/{number}", sync=False, lib_version=1))
+allocator.keep_freed_memory()
+kept, before = [], resident_megabytes()
+globals()[sys.argv[1]]()
+print(resident_megabytes() - before)
+"""
+
+
+@pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "malloc_trim"), reason="the C library has no malloc_trim")
+@pytest.mark.parametrize("when", ["in_a_thread", "before_stores_open"])
+def test_a_burst_of_12_megabytes_leaves_nothing_resident(when, tmp_path) -> None:
+    assert int(subprocess.check_output([sys.executable, "-c", AFTER_A_BURST, when, tmp_path])) <= 3
+
+
 @pytest.mark.parametrize(("cost", "interval"), [(0.002, 30), (0.1, 100)])
 async def test_a_heap_that_is_slow_to_trim_is_trimmed_less_often(cost, interval) -> None:
     with (

@@ -8,13 +8,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from trizone.cluster.runtime.cpu import cpu_seconds_of
-from trizone.cluster.system.kernel import malloc_trim, mallopt
+from trizone.cluster.system.heap import holding_free_blocks, malloc_trim, mallopt
 
 MMAP_BYTES = 2 << 20
 TRIM_BYTES = 16 << 20
 RELEASE_INTERVAL_S = 30.0
 RELEASE_SHARE_MAX = 0.001
-_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8
 _DEFAULT_MMAP_BYTES = 128 << 10
 
 _tuned = threading.Event()
@@ -27,8 +27,12 @@ def keep_freed_memory() -> None:
     By default it returns each large message's buffers to the kernel, which clears and maps the pages again; that
     doubled the time of a scan. Only glibc has these settings (mallopt(3)). Larger buffers are rare, and the 2 MB that
     LMDB allocates per environment and barely touches must stay in separate mappings.
+
+    All threads share one heap. With a heap each, every thread would keep the memory of its largest burst, up to
+    `TRIM_BYTES`, because `malloc_trim` shortens only the first heap.
     """
     if mallopt is not None:
+        mallopt(_M_ARENA_MAX, 1)
         mallopt(_M_MMAP_THRESHOLD, MMAP_BYTES)
         mallopt(_M_TRIM_THRESHOLD, TRIM_BYTES)
         _tuned.set()
@@ -47,10 +51,10 @@ def release_freed_memory() -> None:
 
 @contextmanager
 def separate_mappings() -> Iterator[None]:
-    """Suspend the effect of `keep_freed_memory` on new blocks, while an LMDB environment opens.
+    """Keep large new blocks out of the heap, while an LMDB environment opens.
 
-    An environment also allocates 1 MB. In the heap, those of closed environments would merge into free space, from
-    which calloc would take the next one's 2 MB and clear them, so that they stay resident.
+    If the heap had room for its 2 MB, as after a burst, calloc would clear them, and they would stay resident. A new
+    mapping needs no clearing. An environment also allocates 1 MB, which in the heap would leave such room behind.
     """
     if mallopt is None or not _tuned.is_set():
         yield
@@ -58,6 +62,7 @@ def separate_mappings() -> Iterator[None]:
     with _lock:
         mallopt(_M_MMAP_THRESHOLD, _DEFAULT_MMAP_BYTES)
         try:
-            yield
+            with holding_free_blocks(MMAP_BYTES):
+                yield
         finally:
             mallopt(_M_MMAP_THRESHOLD, MMAP_BYTES)

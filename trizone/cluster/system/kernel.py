@@ -19,10 +19,6 @@ def c_function(name: str) -> Any:
     return getattr(ctypes.CDLL(None), name, None)
 
 
-mallopt = c_function("mallopt")
-malloc_trim = c_function("malloc_trim")
-
-
 @cache
 def has_proc() -> bool:
     """Whether /proc describes the processes."""
