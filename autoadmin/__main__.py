@@ -26,6 +26,7 @@ from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
 from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
 from trizone.cluster.security.access import AUTO_ADMIN
 from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.cluster.wire import node_pb2
 
@@ -66,7 +67,8 @@ async def _serve_from(
         await status.start(settings.metrics_listen)
         _log.info("auto-admin serves at %s", service.address, extra={"metrics": status.address})
         await agent.start(service.time_keeper)
-        await until_stopped(stop, service.run())
+        with watchdog(settings.watchdog_seconds):
+            await until_stopped(stop, service.run())
     finally:
         await agent.stop()
         await status.stop()

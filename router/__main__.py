@@ -21,6 +21,7 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import ROUTER
 from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
+from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.router.access.credentials_file import read_credentials
 from trizone.router.collector import RouterMetrics
@@ -53,7 +54,8 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
         if await _unless(stop, router):
             _log.info("router serves at %s", router.address, extra={"shared": settings.listen})
             settle_garbage()
-            await until_stopped(stop, router.catalog.refused())
+            with watchdog(settings.watchdog_seconds):
+                await until_stopped(stop, router.catalog.refused())
     except (ListenError, SecretError) as error:
         raise StartError(str(error)) from error
     finally:

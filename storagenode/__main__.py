@@ -33,6 +33,7 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import STORAGE_NODE
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.system.kernel import usable_cores
+from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.cluster.wire import node_pb2
 from trizone.storagenode import identity
@@ -110,7 +111,8 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         running = asyncio.ensure_future(node.run())
         await faults.start(node.time_keeper, NodeFaults(node).apply)
         stopper = asyncio.ensure_future(stop.wait())
-        await asyncio.wait((running, stopper), return_when=asyncio.FIRST_COMPLETED)
+        with watchdog(settings.watchdog_seconds):
+            await asyncio.wait((running, stopper), return_when=asyncio.FIRST_COMPLETED)
         stopper.cancel()
         node.stop()
         await running

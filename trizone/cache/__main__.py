@@ -16,6 +16,7 @@ from trizone.cluster.monitoring.telemetry import process_registry
 from trizone.cluster.process import run_service, settle_garbage, until_stopped
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.image import image_start
+from trizone.cluster.system.watchdog import watchdog
 
 _log = logging.getLogger("cache")
 
@@ -33,7 +34,8 @@ async def serve(settings: CacheSettings, stop: asyncio.Event) -> None:
         await _listen(service)
         _log.info("cache serves at %s", service.endpoint, extra={"metrics": status.address})
         settle_garbage()
-        await until_stopped(stop, service.check_router())
+        with watchdog(settings.watchdog_seconds):
+            await until_stopped(stop, service.check_router())
         await stop.wait()
     finally:
         await service.stop()

@@ -72,6 +72,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """Plain text, or one JSON object per line."""
     log_level: Literal["debug", "info", "warning", "error"] = "info"
     """The lowest severity that is logged."""
+    watchdog_seconds: Annotated[int, Meta(ge=0, le=86_400)] = 30
+    """A service whose event loop is blocked for this long exits with code 14; 0: never."""
     faults: Literal["off", "on"] = "off"
     """Whether `trizone fault` may inject faults. Give all processes the same value. `trizone up` sets "on" if its
     endpoint is on loopback."""

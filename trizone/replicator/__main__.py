@@ -17,6 +17,7 @@ from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import REPLICATOR
 from trizone.cluster.settings import ReplicatorSettings
+from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.replicator.service import Replicator
 from trizone.replicator.status import JournalMetrics, ReplicatorMetrics
@@ -40,7 +41,8 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
         registry.register(JournalMetrics(settings.region, replicator.journals.status))
         await status.start(settings.metrics_listen)
         _log.info("replicator of %s serves at %s", settings.region, replicator.address)
-        await until_stopped(stop, replicator.catalog.refused())
+        with watchdog(settings.watchdog_seconds):
+            await until_stopped(stop, replicator.catalog.refused())
     finally:
         await replicator.stop()
         await faults.stop()
