@@ -28,6 +28,7 @@ from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.errors import DAMAGE, StoreLocked
+from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotReader, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
 from trizone.storagenode.storage.stop_files import discard_unsynced
@@ -39,6 +40,7 @@ from trizone.storagenode.storage.store import (
     StoreCopy,
     StoreError,
     StoreFull,
+    WriteBatch,
 )
 
 COMPACT_BYTES: Final = 16 << 20
@@ -307,7 +309,7 @@ class SnapshotCopier:
         """Replay the log into `store` up to the replica's applied position. Return whether it got there."""
         if hosted.locked or has_deferred(store):
             return False
-        machine = PartitionMachine(store)
+        machine = _replaying_machine(store, hosted.partition)
         for _ in range(CATCH_UP_ROUNDS):
             if hosted.dropped or hosted.locked:
                 return False
@@ -335,6 +337,21 @@ def has_state(hosted: HostedReplica) -> bool:
     is_fetching = hosted.fetching or replica.wanted_snapshot is not None
     is_missing = hosted.dropped or replica.log_only or replica.lacks_state
     return not (is_missing or is_fetching) and hosted.health.may_take_snapshots
+
+
+def _replaying_machine(store: Store, live: PartitionMachine) -> PartitionMachine:
+    """Return a machine that only applies entries to a copy of the store of `live`.
+
+    Loading the operation ids could take most of a lease, so it begins with none. It then cannot tell which of their
+    rows have expired, and `live` decides that.
+    """
+
+    def keep_remembered_ids(batch: WriteBatch) -> None:
+        batch.forget_operation_ids_before = live.deduplication.applied.first_position
+
+    machine = PartitionMachine(store, parent=PartitionMachine(MemoryStore()))
+    machine.before_write = keep_remembered_ids
+    return machine
 
 
 def _copy_chunk(copy: StoreCopy, writer: SnapshotWriter) -> int:

@@ -13,6 +13,7 @@ from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S, RETRY_INTERVAL_S
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder, SnapshotWriter
 
 
@@ -154,3 +155,32 @@ def test_a_snapshot_whose_rows_a_compaction_finds_damaged_is_replaced():
         await world.check_items()
 
     run(1, story, snapshot_log_bytes=64 << 20, expected_errors=("just taken",))
+
+
+def test_a_compaction_keeps_all_operation_ids_without_loading_them(monkeypatch):
+    async def story(world):
+        await world.start()
+        await world.write(10)
+        await world.settle()
+        node = world.node("node-a")
+        copier = node.node.snapshots.copier
+        write_snapshot = copier._write_snapshot
+
+        async def beside_writes(*arguments):
+            await world.write(5, at_once=1)
+            await world.settle()
+            return await write_snapshot(*arguments)
+
+        monkeypatch.setattr(copier, "_write_snapshot", beside_writes)
+        with mock.patch.object(LmdbStore, "operation_ids", side_effect=AssertionError("the ids are loaded")):
+            await node.process.start(copier.take(node.hosted_all()[0], lambda _: True))
+        assert copier.compacted == 1
+        kept = [
+            [id_ for _, ids, _ in member.hosted_all()[0].store.operation_ids() for id_ in ids]
+            for member in world.cluster.nodes
+        ]
+        assert len(kept[0]) >= 15
+        assert kept[0] == kept[1] == kept[2]
+
+    monkeypatch.setattr("trizone.storagenode.snapshots.copier.CATCH_UP_BYTES", 1)
+    run(1, story, snapshot_log_bytes=64 << 20)
