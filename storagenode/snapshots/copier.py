@@ -273,11 +273,11 @@ class SnapshotCopier:
         a crash.
         """
         try:
-            self.space.write_metadata(partial(restoration.place, hosted.store))
+            self.space.write_metadata(partial(restoration.swap, hosted.store))
         except OSError as error:
-            with contextlib.suppress(OSError):
-                restoration.discard()
             raise StoreBroken(f"the store of partition {hosted.partition_id} could not be replaced: {error}") from error
+        finally:
+            restoration.discard()
 
     async def _compact(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
         """Replace the store's file by one restored from `snapshot`, if that can catch up with the replica."""

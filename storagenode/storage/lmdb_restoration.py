@@ -118,13 +118,14 @@ class LmdbRestoration:
         into.swap(self._store, file)
 
     def discard(self) -> None:
-        """Discard the unfinished store, after a write that is under way."""
+        """Discard the unfinished store, or after `swap` the old one. Waits for a write that is under way."""
         with self._building:
             self._close_file()
             if self._store is not None:
                 self._store.close()
                 self._store = None
-            self._remove()
+            with contextlib.suppress(OSError):  # the next restoration or start deletes what is left
+                self._remove()
 
     def _close_file(self) -> None:
         if self._loading is not None:
