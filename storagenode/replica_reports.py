@@ -79,6 +79,8 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
 def _detail(hosted: HostedReplica) -> str:
     if hosted.restoring is not None:
         return "its store is being restored from its snapshot"
+    if hosted.replica.lacks_state and not hosted.health.is_damaged:
+        return "it has no store, and needs a running replica whose items are as new as the start of its log"
     return "; ".join(filter(None, (hosted.health.reason, hosted.health.blocking_reason)))
 
 

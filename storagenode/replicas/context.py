@@ -122,8 +122,8 @@ class ReplicaEvents(Protocol[Hosted]):
         """Schedule the replica to apply its committed entries. `soon`: something waits for them."""
         ...
 
-    def install(self, hosted: Hosted) -> None:
-        """The replica needs a snapshot from its leader."""
+    def install(self, hosted: Hosted, live_peer: int = 0) -> None:
+        """The replica needs a snapshot from its leader, or from `live_peer` while it hears none."""
         ...
 
     def watch(self, hosted: Hosted) -> None:

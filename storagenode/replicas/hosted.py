@@ -77,8 +77,6 @@ class HostedReplica:
         """Readers that have copied from the store and have yet to verify it. Compaction must not replace its file."""
         self.fetching = False
         """Whether a peer's snapshot is being fetched, even in vain. A local snapshot could then get the same files."""
-        self.blocked_candidate = 0
-        """The last full replica that campaigned with a log behind this one's, while this one lacked its state."""
         self.restoring: Snapshot | None = None
         """The replica's own snapshot, while it waits to be restored after a start."""
         self.led_epoch = 0  # the last epoch in which it led
@@ -268,8 +266,7 @@ class HostedReplica:
         """Process a message from another replica."""
         self.perform(self.replica.step(message, self._context.clock.boottime()))
         if isinstance(message, VoteRequest) and self._needs_state_of(message):
-            self.blocked_candidate = message.sender
-            self.events.install(self)
+            self.events.install(self, message.sender)
 
     def _needs_state_of(self, candidate: VoteRequest) -> bool:
         """Whether neither can win: this replica lacks its state, and the candidate lacks entries of this log."""
@@ -278,7 +275,6 @@ class HostedReplica:
             replica.lacks_state
             and replica.wanted_snapshot is not None
             and replica.wanted_snapshot <= candidate.last_position
-            and not self.health.is_damaged  # a repair chooses its own source
             and not replica.membership.is_log_only(candidate.sender)
             and (candidate.last_epoch, candidate.last_position) < (log.last_epoch, log.last_position)
         )

@@ -4,7 +4,7 @@
 a mostly empty store is also compacted here: it is restored from its own new snapshot.
 
 Taking a snapshot has these steps: sync the store; write a compact point-in-time copy in synced, rate-limited chunks;
-verify the store; write the manifest; record the snapshot in the log; and only then delete the previous snapshot.
+verify the copied rows; write the manifest; record the snapshot in the log; and only then delete the previous snapshot.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -27,8 +27,9 @@ from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import DAMAGE, StoreLocked
+from trizone.storagenode.storage.errors import DAMAGE, StoreLocked, is_of_system
 from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotReader, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
 from trizone.storagenode.storage.stop_files import discard_unsynced
@@ -180,42 +181,65 @@ class SnapshotCopier:
         applied, encrypted = copy.applied, hosted.store.encrypted
         membership = hosted.replica.membership_at(applied.position)
         partition, replica = hosted.partition_id, hosted.replica.replica
-        writer = await self._executor.run(partial(self._folder.begin, partition, replica, applied.position, encrypted))
-        try:
+        manifest = Manifest(
+            partition, replica, applied.position, applied.epoch, membership.version, membership.encode(), 0, ()
+        )
+        with _frozen_walk(hosted) as walk:  # before any `await`, so that it sees the state of `copy`
+            begin = partial(self._folder.begin, partition, replica, applied.position, encrypted)
+            writer = await self._executor.run(begin)
             try:
-                while size := await self._executor.run(partial(_copy_chunk, copy, writer)):
-                    await self.pace.take(size)
-            except StoreBroken:
-                await self._verify_source(hosted)  # starts the repair, if damage is the cause
+                try:
+                    while size := await self._executor.run(partial(_copy_chunk, copy, writer)):
+                        await self.pace.take(size)
+                except StoreBroken:
+                    await self._verify_source(hosted, walk)  # starts the repair, if damage is the cause
+                    raise
+                await self._verify_source(hosted, walk)
+                return await self._executor.run(
+                    partial(writer.finish, replace(manifest, encrypted=encrypted, row_bytes=copy.row_bytes))
+                )
+            except (OSError, StoreError):
+                with contextlib.suppress(OSError):
+                    await self._executor.run(writer.abort)
                 raise
-            await self._verify_source(hosted)
-            manifest = Manifest(
-                partition, replica, applied.position, applied.epoch, membership.version, membership.encode(), 0, ()
-            )
-            return await self._executor.run(
-                partial(writer.finish, replace(manifest, encrypted=encrypted, row_bytes=copy.row_bytes))
-            )
-        except (OSError, StoreError):
-            with contextlib.suppress(OSError):
-                await self._executor.run(writer.abort)
-            raise
-        finally:
-            writer.close()
+            finally:
+                writer.close()
 
-    async def _verify_source(self, hosted: HostedReplica) -> None:
-        """Verify the store that was just copied, since a copy of a damaged one must not replace the last snapshot.
+    async def _verify_source(self, hosted: HostedReplica, walk: RowWalk | None) -> None:
+        """Verify the rows that were just copied, since a damaged copy must not replace the last snapshot.
 
-        Raises StoreError. Newly found damage is also reported for repair.
+        The live store would not do, because a write may have replaced a damaged row since. Raises StoreError. Newly
+        found damage is also reported for repair.
         """
         try:
             if not (hosted.locked or hosted.dropped or hosted.health.is_damaged):
                 with contextlib.suppress(StoreLocked):
-                    await require_whole(hosted.store, self._executor, self.pace.take)
+                    await require_whole(hosted.store, self._executor, self.pace.take, walk)
         except RowsDamaged as error:
             hosted.found_damage(error.__cause__ or error)
             raise
         if not hosted.health.may_take_snapshots:
             raise RowsDamaged(hosted.health.reason)
+
+    async def recheck(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
+        """Delete a snapshot whose rows a peer has found damaged, unless they are intact here.
+
+        The peer's own disk may be at fault, and this may be the only good copy. Without keys, its word must do.
+        """
+        async with self.bulk:
+            if hosted.dropped or not self.space.request(snapshot.manifest.store_bytes):
+                return
+            try:
+                if hosted.store.keys.missing:
+                    raise RowsDamaged("a peer with the table's keys has found that")
+                restoration, _ = await self.restore(hosted, snapshot)
+                await self._executor.run(restoration.discard)
+            except (SnapshotCorrupt, RowsDamaged) as error:
+                _log.error("snapshot %s is damaged, and is taken again: %s", snapshot.name, error)
+                with contextlib.suppress(OSError):  # the peer reports it again
+                    await self._executor.run(partial(self._folder.remove, snapshot))
+            except (OSError, StoreError) as error:
+                _log.warning("snapshot %s cannot be checked now: %s", snapshot.name, error)
 
     async def _sync(self, hosted: HostedReplica) -> None:
         """Sync the store. If that fails, discard it and raise, so that the next start rebuilds it."""
@@ -256,8 +280,10 @@ class SnapshotCopier:
                 if verifies:
                     await require_whole(store, self._executor, self.pace.take)
             return restoration, store
-        except BaseException:  # including cancellation: a store left open cannot be recreated
+        except BaseException as error:  # including cancellation: a store left open cannot be recreated
             restoration.discard()
+            if isinstance(error, DAMAGE) and not is_of_system(error):
+                raise RowsDamaged(str(error)) from error
             raise
 
     async def _decoded(self, reader: SnapshotReader, restoration: Restoration) -> AsyncIterator[Callable[[], None]]:
@@ -337,6 +363,24 @@ def has_state(hosted: HostedReplica) -> bool:
     is_fetching = hosted.fetching or replica.wanted_snapshot is not None
     is_missing = hosted.dropped or replica.log_only or replica.lacks_state
     return not (is_missing or is_fetching) and hosted.health.may_take_snapshots
+
+
+@contextlib.contextmanager
+def _frozen_walk(hosted: HostedReplica) -> Iterator[RowWalk | None]:
+    """Keep the store's present rows for their verification. Yield None if they cannot be verified."""
+    walk = None
+    try:
+        if not (hosted.locked or hosted.store.keys.missing or hosted.health.is_damaged):
+            walk = hosted.store.begin_walk(frozen=True)
+    except DAMAGE as error:
+        if not is_of_system(error):
+            hosted.found_damage(error)
+        raise RowsDamaged(str(error)) from error
+    try:
+        yield walk
+    finally:
+        if walk is not None:
+            walk.frozen = None  # an error's traceback must not keep the read transaction
 
 
 def _replaying_machine(store: Store, live: PartitionMachine) -> PartitionMachine:

@@ -18,9 +18,12 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from enum import Enum, auto
 from functools import partial
+from math import inf
 from typing import Final
-from weakref import WeakKeyDictionary, WeakSet
 
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import replication_pb2
@@ -33,7 +36,7 @@ from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
-from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest
+from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest, encode_manifest
 from trizone.storagenode.storage.store import Restoration, StoreError
 
 CALL_TIMEOUT_S: Final = 5.0
@@ -45,13 +48,47 @@ FETCHES_MAX: Final = 4
 """How many fetches a node runs at once. Each holds one slot."""
 EMPTY_CALLS_MAX: Final = 40
 """Consecutive calls without a chunk after which a fetch abandons its repair source, or may yield its slot."""
+SILENCE_MAX_S: Final = 20.0
+"""How long a begun download waits for a source that does not answer, if that holds up another fetch or source."""
 RETRY_INTERVAL_S: Final = 5.0
 """Retry interval after a local failure, such as a full disk."""
 RETRY_INTERVAL_MAX_S: Final = 60.0
 """Each attempt may cost a download, so the interval doubles up to this. A full disk refuses before the download."""
 
+_Request = replication_pb2.SnapshotRequest
 _Reply = replication_pb2.SnapshotReply
 _log = logging.getLogger(__name__)
+
+
+class FetchOutcome(Enum):
+    """How one attempt has ended."""
+
+    ENDED = auto()
+    """The snapshot is installed or no longer wanted, or the source has none yet."""
+    REFUSED = auto()
+    """The source has no snapshot, and will take none."""
+    DAMAGED = auto()
+    """The rows were damaged before the source sent them."""
+    UNANSWERED = auto()
+    NO_SPACE = auto()
+    FAILED = auto()
+    """This node's disk has failed, or has damaged the download."""
+
+
+@dataclass(slots=True)
+class _Fetch:
+    """One partition's turn to fetch. It lasts while it waits for a slot and while it backs off."""
+
+    named: int = 0
+    """The source that `mend` was given."""
+    live_peer: int = 0
+    """The source while no leader is heard."""
+    asked_node: int = 0
+    reserved_bytes: int = 0
+    is_superseded: bool = False
+    """Whether a `mend` waits for this one to end."""
+    outcome: FetchOutcome = FetchOutcome.ENDED
+    ended: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 class _Incoming:
@@ -84,144 +121,127 @@ class Installer:
         self._copier = copier
         self._executor = parts.executor
         self._slots = asyncio.Semaphore(FETCHES_MAX)
-        self._busy: set[int] = set()  # partitions that are fetching, waiting for a slot or backing off
-        self._mend_waiting: set[int] = set()  # partitions whose `mend` waits for a running fetch to end
-        self._mend_sources: dict[int, int] = {}  # partition → the replica to fetch from instead of the leader
-        self._refused: set[int] = set()  # partitions whose source has no intact snapshot
-        self._backoffs: WeakKeyDictionary[HostedReplica, Backoff] = WeakKeyDictionary()
-        self._reserved: dict[HostedReplica, int] = {}  # the bytes that each running download needs
-        self._without_space: WeakSet[HostedReplica] = WeakSet()
+        self._log = parts.log
+        self._queued = 0  # fetches that wait for a slot
+        self._fetches: dict[int, _Fetch] = {}  # by partition
+        self._unanswered_at: dict[int, float] = {}  # by node, if the last call to it has failed
         self.installed = 0
         self.fetched_bytes = 0
 
-    def install(self, hosted: HostedReplica) -> None:
-        """Start fetching a snapshot for this replica, unless a fetch is running or a repair waits."""
-        if hosted.partition_id not in self._busy and hosted.partition_id not in self._mend_waiting:
-            self._busy.add(hosted.partition_id)
+    def install(self, hosted: HostedReplica, live_peer: int, needs_peer: Callable[[], bool]) -> None:
+        """Fetch a snapshot in the background, for as long as the replica wants one and `needs_peer`."""
+        if (running := self._fetches.get(hosted.partition_id)) is not None:
+            running.live_peer = live_peer or running.live_peer
+        elif self._source_of(hosted, fetch := _Fetch(live_peer=live_peer)) and needs_peer():
+            self._fetches[hosted.partition_id] = fetch
             if not self._copier.space.short:
                 _log.warning("partition %d needs a snapshot from its leader", hosted.partition_id)
-            self._tasks.essential(self._install_and_retry(hosted))
+            self._tasks.essential(self._install(hosted, fetch, needs_peer))
 
-    async def mend(self, hosted: HostedReplica, source: int) -> bool:
-        """Replace a damaged replica's state with that of a given replica, which need not lead.
-
-        The damaged replica must already want a snapshot. Returns whether the source may have a usable one.
-        `hosted.health` shows whether the repair is complete.
-        """
-        partition = hosted.partition_id
-        self._mend_waiting.add(partition)
-        while partition in self._busy:  # noqa: ASYNC110  too rare for an event
-            await asyncio.sleep(POLL_INTERVAL_S)
-        self._mend_waiting.discard(partition)
-        self._busy.add(partition)
-        self._mend_sources[partition] = source
-        self._refused.discard(partition)
+    async def _install(self, hosted: HostedReplica, fetch: _Fetch, needs_peer: Callable[[], bool]) -> None:
+        """Repeat attempts. If the replica's log is complete and the partition idle, no append would start one."""
+        backoff = Backoff(RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S)
         try:
-            await self._attempt_and_back_off(hosted)
+            while self._source_of(hosted, fetch) and needs_peer() and not fetch.is_superseded:
+                must_back_off = await self._attempt(hosted, fetch) or fetch.outcome is FetchOutcome.DAMAGED
+                if self._source_of(hosted, fetch):
+                    await self._pause(hosted, fetch, backoff.next() if must_back_off else POLL_INTERVAL_S)
         finally:
-            del self._mend_sources[partition]
-        return partition not in self._refused
+            self._fetches.pop(hosted.partition_id).ended.set()
 
-    def lacks_space(self, hosted: HostedReplica) -> bool:
-        """Return whether the replica's last fetch failed for lack of space."""
-        return hosted in self._without_space
+    async def mend(self, hosted: HostedReplica, source: int) -> FetchOutcome:
+        """Make one attempt to replace a replica's state with that of a given replica, which need not lead.
 
-    async def _install_and_retry(self, hosted: HostedReplica) -> None:
-        """Make one attempt, and start another if the replica still wants a snapshot.
-
-        Nothing else would: if the replica's log is complete and the partition is idle, no append arrives to start one.
-        The retry goes through `hosted.events`, which skips it if a split will supply the state on this node.
+        The replica must already want a snapshot. `hosted.health` shows whether a repair is complete.
         """
-        await self._attempt_and_back_off(hosted)
-        if self._source_of(hosted) is not None:
-            await asyncio.sleep(POLL_INTERVAL_S)
-            if self._source_of(hosted) is not None:
-                hosted.events.install(hosted)
-
-    async def _attempt_and_back_off(self, hosted: HostedReplica) -> None:
-        """Make one attempt in a slot, and pause if it asks for that. The partition is busy until the pause ends."""
+        while (running := self._fetches.get(hosted.partition_id)) is not None:
+            running.is_superseded = True
+            await running.ended.wait()
+        fetch = self._fetches[hosted.partition_id] = _Fetch(named=source)
         try:
-            async with self._slots:
-                must_back_off = await self._attempt(hosted)
-            if must_back_off and hosted.partition_id in self._mend_sources:  # callers of `mend` have their own backoff
-                await self._pause(hosted, RETRY_INTERVAL_S)
-            elif must_back_off:
-                backoff = self._backoffs.setdefault(hosted, Backoff(RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S))
-                await self._pause(hosted, backoff.next())
+            if await self._attempt(hosted, fetch):
+                await self._pause(hosted, fetch, RETRY_INTERVAL_S)
         finally:
-            self._busy.discard(hosted.partition_id)
+            self._fetches.pop(hosted.partition_id).ended.set()
+        return fetch.outcome
 
-    async def _attempt(self, hosted: HostedReplica) -> bool:
-        """Fetch and install once, and handle the errors. Return whether this partition must back off.
-
-        `RowsDamaged` means that the source's rows were already damaged, so asking it again is pointless.
-        `SnapshotCorrupt` means that the verified download went bad on this node's disk, so the source is not refused.
-        """
+    async def _attempt(self, hosted: HostedReplica, fetch: _Fetch) -> bool:
+        """Fetch and install once in a slot, and set the outcome. Return whether a local failure calls for a pause."""
         partition, space = hosted.partition_id, self._copier.space
-        self._without_space.discard(hosted)
-        try:
-            await self._fetch_and_install(hosted)
-        except (SnapshotCorrupt, RowsDamaged) as error:
-            _log.error("the snapshot of partition %d is of no use: %s", partition, error)
-            if partition not in self._mend_sources:
-                return True
-            if isinstance(error, RowsDamaged):  # the repair goes on to its next source
-                self._refused.add(partition)
-        except OSError as error:
-            if space.short or is_out_of_space(error):
-                self._without_space.add(hosted)
-            if not space.short:
-                _log.error("the snapshot of partition %d could not be kept: %s", partition, error)
-                return True
-            # Other partitions lack space too. Keeping the slot limits the attempts of the whole node.
-            await self._pause(hosted, RETRY_INTERVAL_S)
+        fetch.outcome = FetchOutcome.ENDED
+        self._queued += 1
+        async with self._slots:
+            self._queued -= 1
+            try:
+                await self._fetch_and_install(hosted, fetch)
+            except (SnapshotCorrupt, RowsDamaged) as error:
+                _log.error("the snapshot of partition %d is of no use: %s", partition, error)
+                fetch.outcome = FetchOutcome.DAMAGED if isinstance(error, RowsDamaged) else FetchOutcome.FAILED
+                return fetch.outcome is FetchOutcome.FAILED
+            except OSError as error:
+                fetch.outcome = FetchOutcome.NO_SPACE if space.short or is_out_of_space(error) else FetchOutcome.FAILED
+                if not space.short:
+                    _log.error("the snapshot of partition %d could not be kept: %s", partition, error)
+                    return True
+                # Other partitions lack space too. Keeping the slot limits the attempts of the whole node.
+                await self._pause(hosted, fetch, RETRY_INTERVAL_S)
         return False
 
-    async def _fetch_and_install(self, hosted: HostedReplica) -> None:
+    async def _fetch_and_install(self, hosted: HostedReplica, fetch: _Fetch) -> None:
         hosted.fetching = True
         try:
-            snapshot = await self._fetch(hosted)
-            if snapshot is not None:
+            if (snapshot := await self._fetch(hosted, fetch)) is None:
+                return
+            try:
                 await self._put_in_place(hosted, snapshot)
-                self._backoffs.pop(hosted, None)
+            except RowsDamaged:  # its source would otherwise offer it again and again
+                manifest = snapshot.manifest
+                report = _Request(manifest=encode_manifest(manifest), chunk=manifest.chunks, damaged=True)
+                await self._call(hosted, fetch.asked_node, report)
+                raise
         finally:
             hosted.fetching = False
-            self._reserved.pop(hosted, None)
+            fetch.reserved_bytes = 0
 
-    async def _pause(self, hosted: HostedReplica, seconds: float) -> None:
+    async def _pause(self, hosted: HostedReplica, fetch: _Fetch, seconds: float) -> None:
         """Wait for `seconds`, or until the replica is dropped, a `mend` waits, or a full disk has space again."""
         space, was_short = self._copier.space, False
         for _ in range(round(seconds / POLL_INTERVAL_S)):
             was_short |= space.short
             await asyncio.sleep(POLL_INTERVAL_S)
-            if hosted.dropped or hosted.partition_id in self._mend_waiting or (was_short and not space.short):
+            if hosted.dropped or fetch.is_superseded or (was_short and not space.short):
                 return
 
     # --- fetching ---
 
-    async def _fetch(self, hosted: HostedReplica) -> Snapshot | None:
+    async def _fetch(self, hosted: HostedReplica, fetch: _Fetch) -> Snapshot | None:
         """Download a usable snapshot chunk by chunk, and make it durable.
 
         Returns None if none is wanted any more, the source is unknown, or the fetch was given up.
         """
         incoming: _Incoming | None = None
         empty_calls = 0
+        answered_at = -inf
         try:
-            while self._source_of(hosted) is not None:
+            while self._source_of(hosted, fetch):
                 asked_at = self._clock.boottime()
-                reply = await self._request_chunk(hosted, incoming, 0 if incoming is None else incoming.writer.chunks)
+                chunk = 0 if incoming is None else incoming.writer.chunks
+                if (reply := await self._request_chunk(hosted, fetch, incoming, chunk)) is not None:
+                    answered_at = asked_at
                 if reply is None or reply.state != _Reply.CHUNK:
                     empty_calls = 0 if reply is not None and reply.state == _Reply.PACED else empty_calls + 1
-                    if self._should_give_up(hosted, reply, empty_calls):
+                    may_resume = incoming is not None and self._clock.boottime() - answered_at < SILENCE_MAX_S
+                    if outcome := self._reason_to_give_up(fetch, reply, empty_calls, may_resume=may_resume):
+                        fetch.outcome = outcome
                         break
                     is_preparing = reply is not None and reply.state == _Reply.PREPARING  # the source has waited
                     await asyncio.sleep(POLL_INTERVAL_S - (self._clock.boottime() - asked_at if is_preparing else 0))
                     continue
                 empty_calls = 0
                 if reply.manifest:  # the first chunk, or the source has switched to another snapshot
-                    incoming = await self._begin(hosted, reply.manifest, incoming)
+                    incoming = await self._begin(hosted, fetch, reply.manifest, incoming)
                 if incoming is not None:
-                    await self._store_chunk(hosted, incoming, reply)
+                    await self._store_chunk(hosted, fetch, incoming, reply)
                     if incoming.is_complete:
                         manifest = await self._executor.run(partial(incoming.writer.finish, incoming.manifest))
                         return self._folder.add(hosted.replica.replica, manifest)
@@ -236,59 +256,76 @@ class Installer:
                 incoming.writer.close()
         return None
 
-    def _should_give_up(self, hosted: HostedReplica, reply: _Reply | None, empty_calls: int) -> bool:
-        """Return whether to end a fetch after `empty_calls` consecutive calls without a chunk.
+    def _reason_to_give_up(
+        self, fetch: _Fetch, reply: _Reply | None, empty_calls: int, *, may_resume: bool
+    ) -> FetchOutcome | None:
+        """Return why a fetch ends after `empty_calls` consecutive calls without a chunk, or None if it goes on.
 
-        A fetch from the leader ends only if it may hold up another: a `mend` of this partition waits, or all slots are
-        taken. That of a `mend` ends when its source has no snapshot, which is recorded in `_refused`, or after too many
-        calls. A PACED reply never ends a fetch, because `_fetch` counts it as progress and resets `empty_calls`.
+        It ends only if it holds something up: a repair's next source, a `mend`, or a fetch that needs its slot.
         """
-        if hosted.partition_id not in self._mend_sources:
-            is_mend_waiting = hosted.partition_id in self._mend_waiting
-            if reply is None or reply.state == _Reply.PACED:  # the download can resume, so it keeps its slot
-                return is_mend_waiting and empty_calls > EMPTY_CALLS_MAX
-            return is_mend_waiting or (empty_calls > EMPTY_CALLS_MAX and self._slots.locked())
-        if reply is not None and reply.state == _Reply.NONE:
-            self._refused.add(hosted.partition_id)
-            return True
-        return empty_calls > EMPTY_CALLS_MAX
-
-    def _source_of(self, hosted: HostedReplica) -> tuple[int, str] | None:
-        """Return the node and address of the replica to fetch from, if a snapshot is still wanted.
-
-        Without a leader, that is a candidate which this replica's log keeps from winning. Any replica's snapshot is
-        safe to install, since it holds only committed entries.
-        """
-        replica, source = hosted.replica, hosted.replica.leader
-        if hosted.blocked_candidate and replica.lacks_state and not replica.hears_leader(self._clock.boottime()):
-            source = hosted.blocked_candidate
-        node = hosted.nodes.get(self._mend_sources.get(hosted.partition_id, source), 0)
-        address = self._peers.address_of(node)
-        if hosted.dropped or replica.wanted_snapshot is None or address is None:
+        if not (fetch.named or fetch.is_superseded or self._queued):
             return None
-        return node, address
+        if reply is None:
+            return None if may_resume else FetchOutcome.UNANSWERED
+        if reply.state == _Reply.NONE:
+            return FetchOutcome.REFUSED
+        if reply.state == _Reply.PREPARING and (fetch.is_superseded or empty_calls > EMPTY_CALLS_MAX):
+            return FetchOutcome.ENDED
+        return None
 
-    async def _request_chunk(self, hosted: HostedReplica, incoming: _Incoming | None, chunk: int) -> _Reply | None:
+    def _source_of(self, hosted: HostedReplica, fetch: _Fetch) -> int:
+        """Return the node to fetch from, or 0 if none is known or no snapshot is wanted.
+
+        Any replica's snapshot is safe to install, since it holds only committed entries.
+        """
+        replica = hosted.replica
+        source = replica.leader
+        is_leaderless = replica.lacks_state and not replica.hears_leader(self._clock.boottime())
+        if fetch.live_peer and is_leaderless and not hosted.health.is_damaged:  # a repair asks each peer itself
+            source = fetch.live_peer
+        node = hosted.node_of(fetch.named or source)
+        is_wanted = not hosted.dropped and replica.wanted_snapshot is not None
+        return node if is_wanted else 0
+
+    async def _request_chunk(
+        self, hosted: HostedReplica, fetch: _Fetch, incoming: _Incoming | None, chunk: int
+    ) -> _Reply | None:
         """Ask the source for the chunk with this number. Return None if the call fails."""
-        source = self._source_of(hosted)
-        assert source is not None
-        request = replication_pb2.SnapshotRequest(
-            cluster_id=self._cluster_id,
-            from_node=self._node,
-            to_node=source[0],
-            partition=hosted.partition_id,
-            position=self._least_position(hosted),
+        node = fetch.asked_node = self._source_of(hosted, fetch)
+        has_just_failed = self._clock.boottime() - self._unanswered_at.get(node, -inf) < CALL_TIMEOUT_S
+        if has_just_failed and self._queued and incoming is None:
+            return None  # or each partition of a dead node would hold a slot for a whole timeout
+        position = self._least_position(hosted)
+        # A source may lack later entries, or have others in their place, so this names no more than is needed.
+        commit = min(position, max(hosted.replica.commit, self._log.snapshot_position(hosted.partition_id)))
+        request = _Request(
+            position=position,
             manifest=b"" if incoming is None else incoming.encoded,
             chunk=chunk,
+            commit=commit,
+            commit_epoch=hosted.replica.epoch_at(commit),
+        )
+        return await self._call(hosted, node, request)
+
+    async def _call(self, hosted: HostedReplica, node: int, request: _Request) -> _Reply | None:
+        if (address := self._peers.address_of(node)) is None:
+            return None
+        request.MergeFrom(
+            _Request(cluster_id=self._cluster_id, from_node=self._node, to_node=node, partition=hosted.partition_id)
         )
         try:
-            answer = await self._transport.call(source[1], METHOD, request.SerializeToString(), CALL_TIMEOUT_S)
+            answer = await self._transport.call(address, METHOD, request.SerializeToString(), CALL_TIMEOUT_S)
         except TransportError as error:
-            _log.warning("a snapshot's next chunk did not come: %s", error)
+            if node not in self._unanswered_at:
+                _log.warning("a snapshot's next chunk did not come: %s", error)
+            self._unanswered_at[node] = self._clock.boottime()
             return None
+        self._unanswered_at.pop(node, None)
         return _Reply.FromString(answer)
 
-    async def _begin(self, hosted: HostedReplica, encoded: bytes, previous: _Incoming | None) -> _Incoming | None:
+    async def _begin(
+        self, hosted: HostedReplica, fetch: _Fetch, encoded: bytes, previous: _Incoming | None
+    ) -> _Incoming | None:
         """Start downloading the snapshot whose manifest is `encoded`, and abort the `previous` download.
 
         Returns None if the offered snapshot is of no use; `_fetch` then asks again at once, with the position that is
@@ -299,7 +336,7 @@ class Installer:
         manifest, wanted = decode_manifest(encoded), hosted.replica.wanted_snapshot
         if manifest is None or wanted is None or manifest.position < wanted:
             return None
-        if manifest.partition != hosted.partition_id or not await self._make_room(hosted, manifest):
+        if manifest.partition != hosted.partition_id or not await self._make_room(hosted, fetch, manifest):
             return None
         if manifest.encrypted:  # record what kind of data the disk holds before any of it is written
             self._downgrade_guard.set()  # keeps out older releases, which would delete encrypted data as damaged
@@ -312,25 +349,25 @@ class Installer:
         )
         return _Incoming(manifest, encoded, writer)
 
-    async def _make_room(self, hosted: HostedReplica, manifest: Manifest) -> bool:
+    async def _make_room(self, hosted: HostedReplica, fetch: _Fetch, manifest: Manifest) -> bool:
         """Reserve space for a download, and delete useless snapshots in its way. Return whether it is still wanted.
 
         A snapshot that may be intact stays until its replacement is verified. Raises OSError if space lacks.
 
-        `space.request` returns whether the bytes fit. It reserves nothing, which `_reserved` does, but a refusal makes
+        `space.request` returns whether the bytes fit. It reserves nothing, which `fetch` does, but a refusal makes
         the node empty its trash for the next attempt. A download may be refused although the node as a whole is not
         `space.short`.
         """
         if manifest.position < self._least_position(hosted):
             return False
-        self._reserved.pop(hosted, None)
+        fetch.reserved_bytes = 0
         own = self._folder.all(hosted.partition_id, hosted.replica.replica) if hosted.health.snapshot_is_useless else []
         space, needed = self._copier.space, manifest.size + manifest.store_bytes
-        total = needed + sum(self._reserved.values())
+        total = needed + sum(each.reserved_bytes for each in self._fetches.values())
         # Useless snapshots that are not older than the download always go, and the others only to free space.
         obsolete = [old for old in own if old.position >= manifest.position] if space.request(total) else own
         if fits := space.request(total, freed=sum(old.manifest.size for old in obsolete)):
-            self._reserved[hosted] = needed
+            fetch.reserved_bytes = needed
         for old in obsolete:  # `give_up` waits for a lock, and then deletes the snapshot only if `still_damaged`
             await self._copier.give_up(old, still_damaged=lambda: hosted.health.is_damaged)
         if obsolete and not hosted.health.is_damaged:  # a repair finished meanwhile, so the old snapshots may remain
@@ -348,7 +385,7 @@ class Installer:
         kept = -1 if own is None or not health.is_damaged or health.snapshot_is_useless else own.position
         return max(hosted.replica.wanted_snapshot or 0, kept + 1)
 
-    async def _store_chunk(self, hosted: HostedReplica, incoming: _Incoming, reply: _Reply) -> None:
+    async def _store_chunk(self, hosted: HostedReplica, fetch: _Fetch, incoming: _Incoming, reply: _Reply) -> None:
         """Store the chunk if it is the expected one and intact. Otherwise it is requested again."""
         number = incoming.writer.chunks
         if reply.chunk != number or not incoming.manifest.is_chunk(number, reply.data):
@@ -362,9 +399,9 @@ class Installer:
         while delay > KEEP_ALIVE_INTERVAL_S:
             await asyncio.sleep(KEEP_ALIVE_INTERVAL_S)
             delay -= KEEP_ALIVE_INTERVAL_S
-            if self._source_of(hosted) is None:
+            if not self._source_of(hosted, fetch):
                 return
-            await self._request_chunk(hosted, incoming, incoming.manifest.chunks)  # past the end, so no data comes
+            await self._request_chunk(hosted, fetch, incoming, incoming.manifest.chunks)  # past the end: no data
         await asyncio.sleep(delay)
 
     # --- installing ---
@@ -402,7 +439,6 @@ class Installer:
             self._copier.place(hosted, restoration)
             hosted.state_replaced()
             hosted.perform(hosted.replica.snapshots.installed())
-            hosted.blocked_candidate = 0
             self.installed += 1
             await self._executor.run(partial(self._folder.remove_older, snapshot))
         _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, snapshot.position)

@@ -1,4 +1,4 @@
-"""Serves a leader's snapshot to a follower, one chunk per request."""
+"""Serves a replica's snapshot to a peer, one chunk per request."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from typing import Final
 
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import replication_pb2
+from trizone.storagenode.replicas.health import LOG_FAULTS
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import replica_on
@@ -55,6 +56,7 @@ class SnapshotSource:
     def __init__(self, parts: NodeParts, copier: SnapshotCopier, trimmer: LogTrimmer, keeper: SnapshotKeeper) -> None:
         self._clock = parts.clock
         self._time = RunningTime(parts.clock, IDLE_FULL_SECONDS / 2)
+        self._tasks = parts.tasks
         self._replicas = parts.replicas
         self._copier = copier
         self._trimmer = trimmer
@@ -66,6 +68,7 @@ class SnapshotSource:
         self._sending: dict[int, _Sending] = {}
         self._paced_until: dict[int, float] = {}  # in boot time, by the node that fetches
         self._renewed_at: dict[int, float] = parts.replicas.notes()  # when a follower last waited for a newer one
+        self._suspects: set[Snapshot] = set()  # reported as damaged, and being checked
         self.sent_bytes = 0
 
     async def run(self) -> None:
@@ -80,7 +83,10 @@ class SnapshotSource:
         self._close_idle()
         hosted = self._replicas.get(request.partition)
         meant = request.cluster_id == self._cluster_id and request.to_node == self._node
-        if hosted is None or not meant or hosted.health.is_damaged or _waits_for_state(hosted):
+        if hosted is None or not meant or hosted.replica.log_only:
+            return _Reply(state=_Reply.NONE).SerializeToString()
+        self._learn_from(hosted, request)
+        if request.damaged or not self._can_supply(hosted, request):
             return _Reply(state=_Reply.NONE).SerializeToString()
         reply = await self._answer(hosted, request)
         if reply.state == _Reply.PREPARING:
@@ -95,6 +101,31 @@ class SnapshotSource:
                 self._paced_until[request.from_node] = self._clock.boottime() + delay
             await asyncio.sleep(min(delay, HOLD_SECONDS))
         return reply.SerializeToString()
+
+    def _learn_from(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> None:
+        """Act on what a request says of committed entries, of a damaged snapshot, and of a peer that is running."""
+        replica = hosted.replica
+        if request.commit:
+            now = self._clock.boottime()
+            hosted.perform(replica.snapshots.peer_committed(request.commit, request.commit_epoch, now))
+        if request.damaged:
+            self._close(hosted.partition_id)
+            newest = self._folder.newest(hosted.partition_id, replica.replica)
+            if newest and newest not in self._suspects and encode_manifest(newest.manifest) == request.manifest:
+                self._suspects.add(newest)
+                self._tasks.essential(self._recheck(hosted, newest))
+        if replica.lacks_state and (asker := replica_on(hosted, request.from_node)):
+            hosted.events.install(hosted, asker)  # if only its log is damaged, it has a snapshot but does not campaign
+
+    async def _recheck(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
+        await self._copier.recheck(hosted, snapshot)
+        self._suspects.remove(snapshot)
+
+    def _can_supply(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> bool:
+        """Return whether the replica has a trustworthy snapshot for this request, or may take one."""
+        if hosted.health.is_damaged:
+            return hosted.health.faults <= LOG_FAULTS and self._newest(hosted, request) is not None
+        return not _waits_for_state(hosted)
 
     async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
         sending = self._sending.get(request.partition)
@@ -128,9 +159,9 @@ class SnapshotSource:
         return _Reply(state=_Reply.CHUNK, manifest=sending.manifest if restarted else b"", chunk=chunk, data=data)
 
     def _newest(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> Snapshot | None:
-        """Return the newest snapshot, if it covers the requested position."""
+        """Return the newest snapshot, if it covers the requested position and is not in doubt."""
         newest = self._folder.newest(hosted.partition_id, hosted.replica.replica)
-        return None if newest is None or newest.position < request.position else newest
+        return None if newest is None or newest.position < request.position or newest in self._suspects else newest
 
     def _awaits_newer(self, hosted: HostedReplica, snapshot: Snapshot) -> bool:
         """Return whether a new snapshot reaches the follower sooner than this one and the log after it.

@@ -24,12 +24,12 @@ class RowsDamaged(StoreError):  # noqa: N818
     """A store's rows are corrupt."""
 
 
-async def steps(store: Store, executor: BlockingExecutor) -> AsyncIterator[RowWalk]:
+async def steps(store: Store, executor: BlockingExecutor, begun: RowWalk | None = None) -> AsyncIterator[RowWalk]:
     """Walk the rows, yielding the walk after each slice until it is complete or void. Raises StoreBroken.
 
     A yielded walk is current only until the next `await`.
     """
-    walk = store.begin_walk()
+    walk = begun or store.begin_walk()
     while not walk.whole and not walk.void:
         await executor.run(store.walk_slice(walk, SLICE_ROWS))
         if not walk.void:
@@ -37,14 +37,17 @@ async def steps(store: Store, executor: BlockingExecutor) -> AsyncIterator[RowWa
         yield walk
 
 
-async def require_whole(store: Store, executor: BlockingExecutor, pause: Callable[[int], Awaitable[None]]) -> None:
+async def require_whole(
+    store: Store, executor: BlockingExecutor, pause: Callable[[int], Awaitable[None]], begun: RowWalk | None = None
+) -> None:
     """Verify all rows of a store. Raises RowsDamaged, or another StoreError if that proves nothing.
 
-    `pause` receives the cost of each slice in bytes.
+    `pause` receives the cost of each slice in bytes. `begun` is the walk to use, if not a new one.
     """
     done = 0
     try:
-        async for walk in steps(store, executor):
+        walk = begun or store.begin_walk()
+        async for _ in steps(store, executor, walk):
             if walk.whole:
                 require_intact(walk, store)
             work = walk.rows * COPIED_ROW_BYTES

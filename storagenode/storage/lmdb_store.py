@@ -253,16 +253,29 @@ class LmdbStore:
         """Return the sum of the rows' hashes, from memory."""
         return self._sum.current(self.keys)
 
-    def begin_walk(self) -> RowWalk:
+    def begin_walk(self, *, frozen: bool = False) -> RowWalk:
         """Start a walk that verifies all rows in slices."""
-        return self._sum.begin_walk()
+        walk = self._sum.begin_walk()
+        if frozen:
+            walk.freeze(self._rows_to_walk(walk), self.row_sum())
+        return walk
+
+    def _rows_to_walk(self, walk: RowWalk) -> Generator[Row, None, None]:
+        return self._checked_rows(partial(reachable_rows, low=walk.low), walk.low, ALL[1])
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
         """Return a function that checks the walk's next slice as it is now, and that may run in any thread."""
         walk.begin()
-        rows = self._checked_rows(partial(reachable_rows, low=walk.low), walk.low, ALL[1])
+        if walk.frozen is not None:
+            return partial(self._walk_frozen_slice, walk, rows_max)
+        rows = self._rows_to_walk(walk)
         first = next(rows, None)  # opens the read transaction now, on the writer's thread
         return partial(self._walk_slice, walk, rows, first, rows_max)
+
+    def _walk_frozen_slice(self, walk: RowWalk, rows_max: int) -> None:
+        with self._walk_lock:
+            if not walk.void and (frozen := walk.frozen) is not None:
+                walk.take(frozen.rows, rows_max)
 
     def _walk_slice(
         self,

@@ -6,6 +6,7 @@ import struct
 from bisect import bisect_left, insort
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
+from functools import partial
 from itertools import chain, islice
 from typing import Final
 
@@ -104,13 +105,18 @@ class MemoryStore:
         """The sum of the rows' hashes."""
         return self._sum.current(self.keys)
 
-    def begin_walk(self) -> RowWalk:
+    def begin_walk(self, *, frozen: bool = False) -> RowWalk:
         """A walk over all rows."""
-        return self._sum.begin_walk()
+        walk = self._sum.begin_walk()
+        if frozen:
+            walk.freeze(self.rows(*ALL), self.row_sum())
+        return walk
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
         """The next slice of a walk."""
         walk.begin()
+        if walk.frozen is not None:
+            return partial(walk.take, walk.frozen.rows, rows_max)
         rows = self.rows(walk.low, ALL[1])
         first = next(rows, None)  # the view is as of now
 

@@ -11,11 +11,12 @@ items cost no more than small ones.
 from __future__ import annotations
 
 import struct
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
 from hashlib import blake2b
-from typing import Final, Protocol, TypeAlias
+from itertools import chain, islice
+from typing import Final, NamedTuple, Protocol, TypeAlias
 from weakref import WeakSet
 
 from trizone.dynamo import codec
@@ -93,6 +94,13 @@ def verify_row(key: bytes, value: bytes) -> None:
         layout.unchecked(value)
 
 
+class FrozenRows(NamedTuple):
+    """A store's rows and their kept sum at one moment. The read transaction ends with the last reference to them."""
+
+    rows: Iterator[tuple[bytes, bytes]]
+    row_sum: int
+
+
 @dataclass(eq=False)
 class RowWalk:
     """Sums all rows during concurrent writes, keeping the sum current for the rows already visited.
@@ -111,6 +119,8 @@ class RowWalk:
     """Whether the walk has reached the end."""
     void: bool = False
     """The store was replaced or closed: the walk is of no use."""
+    frozen: FrozenRows | None = None
+    """If set, the walk checks these rows, and ignores later writes."""
     _sum: int = 0
     _through: bytes = b""
     _during: Moved | None = None
@@ -125,6 +135,11 @@ class RowWalk:
     def sum(self) -> int:
         """The sum of the rows visited so far."""
         return self._sum % MODULUS
+
+    def freeze(self, rows: Iterator[tuple[bytes, bytes]], row_sum: int) -> None:
+        """Bind a new walk to all of the store's rows as they are now."""
+        first = list(islice(rows, 1))  # opens the read transaction
+        self.frozen = FrozenRows(chain(first, rows), row_sum)
 
     def begin(self) -> None:
         """Start a slice on the store's current view."""
@@ -171,6 +186,8 @@ class RowWalk:
 
     def moved(self, changes: Moved) -> None:
         """Rows were written."""
+        if self.frozen is not None:
+            return
         if self._during is not None:
             self._during += changes
             return

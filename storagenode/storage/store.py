@@ -146,8 +146,8 @@ class Store(StoreRows, Protocol):
     checkpoints: Checkpoints | None
     """Those of its present file; None in memory, before it is installed, and if it never syncs."""
 
-    def begin_walk(self) -> RowWalk:
-        """Start a sliced walk over all rows. Replacing or closing the store voids it."""
+    def begin_walk(self, *, frozen: bool = False) -> RowWalk:
+        """Start a sliced walk over all rows, as they are now if `frozen`. Replacing or closing the store voids it."""
         ...
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:

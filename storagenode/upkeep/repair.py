@@ -11,7 +11,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from bisect import bisect_right
 from functools import partial
+from math import inf
 from typing import Final
 
 from trizone.dynamo.backoff import Backoff
@@ -20,7 +22,7 @@ from trizone.storagenode.replicas.health import Blocked, Damage, Found, HealthSt
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import Installer
+from trizone.storagenode.snapshots.installer import FetchOutcome, Installer
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
@@ -82,7 +84,19 @@ class Repairs:
         self._damaged_segments.add(error)
         hosted.lose_state()
         fault = Damage.LOG_READ if isinstance(error, LogUnreadable) else Damage.LOG
-        self.damaged(hosted, fault, "the log that it goes on with is damaged", hosted.replica.commit)
+        self.damaged(hosted, fault, "the log that it goes on with is damaged", self._end_of_damage(hosted, error))
+
+    def _end_of_damage(self, hosted: HostedReplica, error: LogCorrupt) -> int:
+        """Return the last committed position in the damaged segment. The only running peer may lack later ones."""
+        if hosted.dropped:  # the log has forgotten it too
+            return 0
+        unapplied = range(hosted.partition.applied.position + 1, hosted.replica.commit + 1)
+        count = bisect_right(
+            unapplied,
+            error.segment,
+            key=lambda position: self._log.segment_needed(hosted.partition_id, position) or inf,
+        )
+        return unapplied[count - 1] if count else hosted.replica.commit
 
     async def _repair(self, hosted: HostedReplica) -> None:
         """Try local data and then the peers, with backoff, until the replica is intact or dropped."""
@@ -93,16 +107,17 @@ class Repairs:
                 if hosted.health.faults == {Damage.LOG_READ} and await self._resume_if_readable(hosted):
                     continue
                 await self._hand_over(hosted, offered)
+                pause_s = backoff.next()
                 try:
-                    is_rebuilt = await self._rebuild_locally(hosted) or await self._rebuild_from_peer(hosted)
-                    if is_rebuilt and (hosted.dropped or not hosted.health.is_damaged):  # else the damage is new
-                        break
+                    if not await self._rebuild_locally(hosted):
+                        pause_s = await self._rebuild_from_peer(hosted, pause_s)
                 except (OSError, StoreError) as error:
                     if not is_out_of_space(error):
                         raise
                     self._copier.space.write_failed(error)  # the replica keeps its snapshot and waits
-                    hosted.change_health(Blocked(NEEDS_SPACE))
-                await asyncio.sleep(backoff.next())
+                    self._block(hosted, NEEDS_SPACE)
+                if hosted.health.is_damaged and not hosted.dropped:
+                    await asyncio.sleep(pause_s)
         finally:
             self._busy.discard(hosted)
         if not hosted.dropped:
@@ -233,37 +248,53 @@ class Repairs:
 
     # --- from another replica ---
 
-    async def _rebuild_from_peer(self, hosted: HostedReplica) -> bool:
-        """Fetch a snapshot from the leader, or else from the other peers. Return whether the replica is intact.
+    async def _rebuild_from_peer(self, hosted: HostedReplica, pause_s: float) -> float:
+        """Try to fetch a peer's snapshot, and return what is left of the pause before the next attempt.
 
-        If this replica still leads, every hand-over has come back to it, so no peer is taken to be intact.
+        While a peer is down, the pause is spent asking again, as long as that costs no download. If this replica
+        still leads, every hand-over has come back to it, so no peer is taken to be intact.
         """
+        outcomes = set() if hosted.replica.role == "leader" else await self._ask_peers(hosted)
+        while hosted.health.is_damaged and not hosted.dropped:
+            if outcomes <= {FetchOutcome.REFUSED, FetchOutcome.DAMAGED}:
+                await self._declare_beyond_repair(hosted)
+                break
+            self._block(hosted, NEEDS_SPACE if FetchOutcome.NO_SPACE in outcomes else NEEDS_PEER)
+            if not outcomes <= {FetchOutcome.REFUSED, FetchOutcome.UNANSWERED, FetchOutcome.ENDED}:
+                break
+            await asyncio.sleep(RETRY_INTERVAL_S)
+            pause_s -= RETRY_INTERVAL_S
+            if pause_s <= 0 or hosted.replica.role == "leader":
+                return 0.0
+            outcomes = await self._ask_peers(hosted)
+        return pause_s
+
+    async def _ask_peers(self, hosted: HostedReplica) -> set[FetchOutcome]:
+        """Ask the leader and then the other peers once each, until the replica is intact."""
         replica = hosted.replica
         peers = [each for each in hosted.nodes if each != replica.replica]
-        if replica.role == "leader":
-            await self._declare_beyond_repair(hosted)
-            return False
         async with self._copier.bulk:  # a snapshot of the damaged state must not appear during the fetch
             if not hosted.health.is_damaged:  # a snapshot from the leader was installed meanwhile
-                return True
-        may_have_source = False
+                return set()
+        outcomes = set()
         for source in sorted(peers, key=lambda each: each != replica.leader):
             if hosted.dropped:  # the log has forgotten it too
-                return False
-            replica.snapshots.request_repair(
-                max(hosted.health.covers, self._log.snapshot_position(hosted.partition_id))
-            )
+                break
+            # The log may be trimmed up to its recorded snapshot during the fetch, unless the state is lost.
+            trimmable = 0 if replica.lacks_state else self._log.snapshot_position(hosted.partition_id)
+            replica.snapshots.request_repair(max(hosted.health.covers, trimmable))
             hosted.touch()
-            may_have_source |= await self._installer.mend(hosted, source)
+            outcomes.add(await self._installer.mend(hosted, source))
             replica.snapshots.cancel_repair()  # a replica that waits for another's state takes no snapshots of its own
             hosted.touch()
             if not hosted.health.is_damaged:
-                return True
-        if may_have_source:
-            hosted.change_health(Blocked(NEEDS_SPACE if self._installer.lacks_space(hosted) else NEEDS_PEER))
-        else:
-            await self._declare_beyond_repair(hosted)
-        return False
+                break
+        return outcomes
+
+    def _block(self, hosted: HostedReplica, reason: str) -> None:
+        if hosted.health.is_damaged and hosted.health.blocking_reason != reason:
+            _log.warning("partition %d: %s", hosted.partition_id, reason)
+            hosted.change_health(Blocked(reason))
 
     async def _declare_beyond_repair(self, hosted: HostedReplica) -> None:
         """Record that no intact source exists. The search for one goes on.

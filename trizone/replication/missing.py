@@ -34,9 +34,14 @@ class SnapshotNeed:
         """
         if message.lowest and not accepted:
             self.wanted = max(message.previous_position, self.wanted or 0)
-        elif not self.lacks_state and not self.is_repairing:
-            self.wanted = None
+        else:
+            self.stop_catching_up()
         return None if self.wanted is None else Install(message.sender, self.wanted)
+
+    def stop_catching_up(self) -> None:
+        """Withdraw a request that was only due to a leader's trimmed log. The next leader may have the entries."""
+        if not self.lacks_state and not self.is_repairing:
+            self.wanted = None
 
     def request_repair(self, covers: int) -> None:
         """Request a snapshot that covers this position, to replace damaged state."""

@@ -62,6 +62,18 @@ class SnapshotRules:
         transitions.trim_memory(state)  # evicts the cached entries that are now applied
         return transitions.finish(state, effects)
 
+    def peer_committed(self, position: int, epoch: int, now: float) -> Effects:
+        """Adopt the commit of an entry from a peer that needs a snapshot of it, while no leader can announce that.
+
+        Position and epoch identify a prefix of the log, so a log with another entry there commits nothing.
+        """
+        state = self._state
+        if state.leading is None and not state.hears_leader(now) and state.log.epoch_at(position) == epoch:
+            state.matched = max(state.matched, position)
+            transitions.commit_to(state, position)
+            state.snapshot_need.stop_catching_up()
+        return transitions.finish(state, EffectsBuilder())
+
     def request_repair(self, covers: int) -> None:
         """Request a snapshot that covers this position, for damage that local repair cannot fix.
 

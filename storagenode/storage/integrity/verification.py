@@ -36,7 +36,7 @@ class Verification:
 def require_intact(walk: RowWalk, store: Store) -> None:
     """Judge a complete walk. Raises StoreBroken if any row may be wrong, and CorruptItem if only known ones are."""
     damaged = f"{walk.damaged_rows} rows are damaged ({walk.damaged[0]})" if walk.damaged else ""
-    if walk.sum != store.row_sum():
+    if walk.sum != (store.row_sum() if walk.frozen is None else walk.frozen.row_sum):
         raise StoreBroken(f"{walk.rows} rows are not those that were written" + (damaged and f", and {damaged}"))
     if damaged:
         raise CorruptItem(damaged)

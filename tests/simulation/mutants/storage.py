@@ -68,7 +68,7 @@ def _after_placing(change: Callable[[LmdbStore], None]) -> Any:
 
         return placed
 
-    return patched(LmdbRestoration, "place", make)
+    return patched(LmdbRestoration, "swap", make)
 
 
 @mutant(

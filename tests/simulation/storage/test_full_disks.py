@@ -20,7 +20,7 @@ from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import RETRY_INTERVAL_S, Installer
+from trizone.storagenode.snapshots.installer import RETRY_INTERVAL_S, Installer, _Fetch
 from trizone.storagenode.storage.snapshot_manifest import encode_manifest
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 
@@ -547,7 +547,7 @@ async def test_a_replica_that_repairs_itself_while_a_download_starts_keeps_its_s
     assert await made.cluster.until(installer._copier.bulk.locked, 1, step=0.0001)
     assert hosted.health.is_damaged
     hosted.replica.snapshots.request_repair(offered.position)
-    download = await installer._begin(hosted, encode_manifest(offered), None)
+    download = await installer._begin(hosted, _Fetch(), encode_manifest(offered), None)
     hosted.replica.snapshots.cancel_repair()
     assert await made.cluster.until(lambda: not hosted.health.is_damaged, 1)
     assert member.disk.exists(own)

@@ -240,9 +240,9 @@ def test_a_fetch_that_gets_nothing_makes_way_for_other_partitions(monkeypatch):
 def test_a_download_resumes_after_many_unanswered_calls(monkeypatch):
     real, chunks = Installer._request_chunk, []
 
-    async def interrupted(installer, hosted, incoming, chunk):
+    async def interrupted(installer, hosted, fetch, incoming, chunk):
         chunks.append(chunk)
-        return None if chunk == 1 and chunks.count(1) < 50 else await real(installer, hosted, incoming, chunk)
+        return None if chunk == 1 and chunks.count(1) < 50 else await real(installer, hosted, fetch, incoming, chunk)
 
     async def story(made: SnapshotCluster) -> None:
         await made.start()

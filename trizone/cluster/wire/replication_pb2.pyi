@@ -72,7 +72,7 @@ class Append(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., previous_position: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., commit: _Optional[int] = ..., entries: _Optional[bytes] = ..., lowest: bool = ..., membership: _Optional[bytes] = ..., held: _Optional[int] = ...) -> None: ...
 
 class SnapshotRequest(_message.Message):
-    __slots__ = ("cluster_id", "from_node", "to_node", "partition", "position", "manifest", "chunk")
+    __slots__ = ("cluster_id", "from_node", "to_node", "partition", "position", "manifest", "chunk", "commit", "commit_epoch", "damaged")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_FIELD_NUMBER: _ClassVar[int]
@@ -80,6 +80,9 @@ class SnapshotRequest(_message.Message):
     POSITION_FIELD_NUMBER: _ClassVar[int]
     MANIFEST_FIELD_NUMBER: _ClassVar[int]
     CHUNK_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     from_node: int
     to_node: int
@@ -87,7 +90,10 @@ class SnapshotRequest(_message.Message):
     position: int
     manifest: bytes
     chunk: int
-    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ...) -> None: ...
+    commit: int
+    commit_epoch: int
+    damaged: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., commit: _Optional[int] = ..., commit_epoch: _Optional[int] = ..., damaged: bool = ...) -> None: ...
 
 class SnapshotReply(_message.Message):
     __slots__ = ("state", "manifest", "chunk", "data", "busy")

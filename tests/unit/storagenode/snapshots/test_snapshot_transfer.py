@@ -24,6 +24,7 @@ from trizone.cluster.runtime.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, SAMPLE_
 from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.snapshots.copier import has_state
+from trizone.storagenode.snapshots.installer import CALL_TIMEOUT_S, FetchOutcome, _Fetch
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder, SnapshotReader, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
@@ -93,7 +94,7 @@ class Transfer:
 
     async def fetch(self) -> Snapshot | None:
         """What the installer fetches."""
-        return await self.target.installer._fetch(self.target.hosted)
+        return await self.target.installer._fetch(self.target.hosted, _Fetch())
 
     def content(self) -> bytes:
         """What is durable on the target after a power cut."""
@@ -252,7 +253,7 @@ def test_a_replica_that_awaits_a_snapshot_sends_none() -> None:
     async def story(transfer: Transfer) -> None:
         transfer.source.put(12)
         transfer.source.hosted.replica.snapshots.request_repair(20)
-        assert not await transfer.target.installer.mend(transfer.target.hosted, LEADER)
+        assert await transfer.target.installer.mend(transfer.target.hosted, LEADER) is FetchOutcome.REFUSED
         assert [reply.state for reply in transfer.wire.replies] == [Reply.NONE]
 
     run(story)
@@ -360,6 +361,29 @@ def test_a_repair_stops_fetching_once_its_replica_is_dropped() -> None:
         transfer.wire.fault = drops
         await target.installer.mend(target.hosted, LEADER)
         assert transfer.chunks == [0, 1, 2]
+
+    run(story)
+
+
+def test_fetches_from_a_dead_node_do_not_hold_up_one_from_a_live_node():
+    async def story(transfer):
+        node, call = transfer.target.node, transfer.wire.call
+
+        async def third_is_dead(address, method, message, timeout_s):
+            if address != "n3:1":
+                return await call(address, method, message, timeout_s)
+            await asyncio.sleep(timeout_s)
+            raise TransportError("no answer")
+
+        transfer.wire.call = third_is_dead
+        for partition in range(20, 60):
+            hosted = node.follower(partition)
+            hosted.nodes[hosted.replica.leader] = 3
+            hosted.replica.snapshots.request_repair(10)
+            hosted.events.install(hosted)
+        transfer.target.hosted.events.install(transfer.target.hosted)
+        await node.run_for(2 * CALL_TIMEOUT_S)
+        assert transfer.wire.replies
 
     run(story)
 

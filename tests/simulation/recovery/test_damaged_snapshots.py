@@ -1,0 +1,116 @@
+"""A snapshot with damaged rows neither replaces a good one nor blocks a rebuild."""
+
+import asyncio
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.harness.replicas import follower, installed, leader
+from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, flip_row
+from tests.support.tiers import tiered
+from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.storage.snapshot_folder import SnapshotWriter
+
+pytestmark = pytest.mark.extended
+
+FLAWS = {
+    "an item": lambda data: data.replace(b"xxxx", b"xxxy", 1),
+    "the schema": lambda data: data.replace(b"items", b"itemz", 1),
+    "the end": lambda data: data[:-3],
+}
+
+
+def take(member):
+    return member.process.start(member.node.snapshots.copier.take(member.hosted_all()[0]))
+
+
+async def take_flawed(member, flaw):
+    """Take a snapshot that is damaged before its checksums are computed."""
+    write = SnapshotWriter.write
+    with patch.object(SnapshotWriter, "write", lambda writer, data: write(writer, FLAWS[flaw](data))):
+        assert await take(member)
+
+
+@pytest.mark.parametrize(("write", "member_name"), [("PutRequest", "Item"), ("DeleteRequest", "Key")])
+def test_a_write_during_the_copy_does_not_hide_its_damage(write, member_name):
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        await world.settle()
+        member = world.node(follower(world))
+        await take(member)
+        good = member.disk.list("data/snapshots")
+        await world.write(1)
+        await world.settle()
+        flip_row(member.hosted_all()[0])
+        verify = member.node.snapshots.copier._verify_source
+
+        async def after_writes(*arguments):
+            writes = [{write: {member_name: {"id": {"S": key}}}} for key in world.acknowledged]
+            await world.client.call("BatchWriteItem", {"RequestItems": {TABLE: writes}})
+            await asyncio.sleep(1)
+            await verify(*arguments)
+
+        with patch.object(member.node.snapshots.copier, "_verify_source", after_writes):
+            assert not await take(member)
+        assert member.disk.list("data/snapshots") == good
+
+    run(5, story)
+
+
+async def with_trimmed_leader(world):
+    await world.start()
+    await world.write(100, keys=10)
+    await world.rest()
+    await world.write(1, keys=10)
+    await world.settle()
+    return world.node(leader(world)), world.node(follower(world))
+
+
+async def replace_disk(world, member):
+    await member.crash(power_lost=True)
+    member.lose_disk()
+    member.start()
+    assert await world.cluster.until(lambda: member.node.address, 5, 0.001)
+
+
+@pytest.mark.parametrize("flaw", tiered(["an item"], slow=FLAWS))
+def test_an_idle_leader_replaces_a_snapshot_that_its_follower_rejects(flaw):
+    async def story(world):
+        source, other = await with_trimmed_leader(world)
+        await take_flawed(source, flaw)
+        taken = source.node.snapshots.copier.taken
+        await replace_disk(world, other)
+        assert await world.cluster.until(lambda: installed(world, other.name), 30, 0.5)
+        assert source.node.snapshots.copier.taken == taken + 1
+        await world.settle()
+        world.check()
+
+    run(5, story)
+
+
+def test_a_source_keeps_an_intact_snapshot_that_its_follower_rejects():
+    async def story(world):
+        source, other = await with_trimmed_leader(world)
+        taken = source.node.snapshots.copier.taken
+        await replace_disk(world, other)
+        with patch.object(other.node.snapshots.copier, "restore", side_effect=RowsDamaged("bad memory")) as restore:
+            assert await world.cluster.until(lambda: restore.called, 30, 0.5)
+        assert await world.cluster.until(lambda: installed(world, other.name), 30, 0.5)
+        assert source.node.snapshots.copier.taken == taken
+
+    run(5, story)
+
+
+@pytest.mark.parametrize("store", tiered(["lost"], slow=["known, lost"]))
+def test_a_source_replaces_it_without_a_leader_too(store):
+    async def story(world):
+        scene = Scene(world, Survivors(store=store, y_store="intact"))
+        await scene.prepare()
+        await scene.until(lambda: scene.y.node.address)
+        await take_flawed(scene.y, "an item")
+        await scene.check_recovery()
+        assert scene.y.node.snapshots.copier.taken == 2
+
+    run(5, story, **SETTINGS)

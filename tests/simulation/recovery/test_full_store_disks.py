@@ -1,0 +1,71 @@
+"""A disk that is full for one call, at any step of a store's replacement, costs no more than another attempt."""
+
+import errno
+from contextlib import ExitStack
+from itertools import count
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.harness.replicas import follower
+from tests.simulation.harness.snapshot_cluster import run
+from tests.support.tiers import tiered
+from trizone.storagenode.replicas.health import Damage
+
+OPERATIONS = ("open", "make_directory", "rename", "remove", "sync_directory")
+
+
+class FullOnce(ExitStack):
+    """Fails the call that follows `skipped` others, among those on stores and snapshots."""
+
+    def __init__(self, member, skipped):
+        super().__init__()
+        self.left = skipped
+        for disk in (member.store_disk, member.disk):
+            for name in OPERATIONS:
+                self.enter_context(patch.object(disk, name, self._failing(getattr(disk, name))))
+
+    def _failing(self, operation):
+        def call(path, *arguments, **options):
+            is_read = operation.__name__ == "open" and not options
+            if ("/partitions" in path or "/snapshots" in path) and not is_read:
+                self.left -= 1
+                if self.left == -1:
+                    raise OSError(errno.ENOSPC, "No space left on device", path)
+            return operation(path, *arguments, **options)
+
+        return call
+
+
+@pytest.mark.parametrize("cause", tiered(extended=["repair"], slow=["peer", "compaction"]))
+def test_every_step_survives_a_full_disk(cause):
+    async def story(world):
+        await world.start()
+        member = world.node(follower(world))
+        (hosted,) = member.hosted_all()
+        for skipped in count():
+            await world.write(1, keys=3)
+            await world.settle()
+            assert await world.cluster.until(
+                lambda: hosted.store.checkpoints and hosted.store.checkpoints.is_current, 30, 0.1
+            )
+            with FullOnce(member, skipped) as full:
+                if cause == "compaction":
+                    await member.process.start(member.node.snapshots.copier.take(hosted, lambda _: True))
+                else:
+                    fault = Damage.ROW if cause == "repair" else Damage.DIVERGED
+                    member.process.call(hosted.events.damaged, hosted, fault, "a bit flipped")
+                    assert await world.cluster.until(lambda: hosted.health.is_damaged, 1, 0.00001)
+                    await world.cluster.until(lambda: not hosted.health.is_damaged, 30, 0.1)
+            assert not world.cluster.failures, skipped
+            assert not hosted.health.is_damaged, skipped
+            if full.left >= 0:
+                break
+        assert skipped > 5
+        await member.crash(power_lost=True)
+        member.start()
+        await world.settle()
+        world.check()
+        await world.check_items()
+
+    run(5, story, snapshot_log_bytes=64 << 20)

@@ -1,0 +1,82 @@
+"""Two survivors serve every acknowledged write if their disks hold it, and otherwise say why they cannot."""
+
+from contextlib import nullcontext
+from itertools import product, starmap
+
+import pytest
+
+from tests.simulation.checkers.liveness import liveness_violations
+from tests.simulation.harness.snapshot_cluster import run
+from tests.simulation.mutants.survivors import source_ignores_the_askers_commit, source_ignores_the_commits_epoch
+from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, judge
+from tests.support.tiers import tiered
+
+STORES = ("intact", "lost", "flipped", "flipped, known", "known, lost")
+LOGS = ("equal", "X longer", "Y longer", "Y far behind", "Y diverged", "Y diverged early")
+BAD_STORES = ("lost", "flipped", "known, lost")
+FAMILIES = [
+    product(["plain"], STORES, ["flipped"], LOGS, ["lost"]),
+    product(["plain"], BAD_STORES[::2], ["flipped"], LOGS[1:], ["intact", "running"]),
+    product(["plain"], BAD_STORES[:2], ["intact"], LOGS, ["lost"]),
+    product(["child", "X locked", "Y locked"], BAD_STORES, ["flipped"], LOGS[1:4], ["lost"]),
+    product(["child", "X locked", "Y locked"], ["lost"], ["intact"], LOGS[1:4], ["intact"]),
+    product(["log replica"], STORES[:3], ["intact", "flipped"], LOGS[1:4], ["lost"]),
+    product(["plain"], STORES[:3], ["intact", "flipped"], LOGS[1:4], ["lost"], ["X"]),
+    product(["plain"], STORES[:3], ["intact", "flipped"], LOGS[1:3], ["lost"], ["Y"]),
+]
+STATES = [state for family in FAMILIES for state in starmap(Survivors, family)]
+SAMPLE = [
+    Survivors(),
+    Survivors(store="known, lost"),
+    Survivors(logs="Y diverged"),
+    Survivors(logs="Y diverged early"),
+    Survivors(kind="child"),
+    Survivors(kind="Y locked"),
+    Survivors(kind="log replica", snapshot="intact", logs="Y longer"),
+    Survivors(damaged_log="Y"),
+]
+
+
+@pytest.mark.parametrize("state", tiered(extended=SAMPLE, slow=STATES), ids=str)
+def test_they_serve_or_say_why_they_cannot(state):
+    judge(state)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("mutant", "state", "finding"),
+    [
+        (source_ignores_the_askers_commit, Survivors(), "it stalls"),
+        (source_ignores_the_askers_commit, Survivors(store="known, lost"), "it stalls"),
+        (source_ignores_the_commits_epoch, Survivors(logs="Y diverged early"), "diverged entry|acknowledged"),
+    ],
+)
+def test_a_broken_rule_is_found(mutant, state, finding):
+    with mutant(), pytest.raises(AssertionError, match=finding):
+        judge(state)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_broken", [False, True])
+def test_the_liveness_checker_finds_the_stall(is_broken):
+    async def story(world):
+        await Scene(world, Survivors()).prepare()
+        world.cluster.auto_admin.start()
+        assert bool(await liveness_violations(world.cluster)) == is_broken
+
+    with source_ignores_the_askers_commit() if is_broken else nullcontext():
+        run(5, story, **SETTINGS)
+
+
+@pytest.mark.extended
+def test_a_survivor_that_cannot_trust_the_end_of_its_log_does_not_vote():
+    async def story(world):
+        scene = Scene(world, Survivors(store="intact", snapshot="intact", y_store="running"))
+        await scene.prepare()
+        scene.flip_entry(scene.y, scene.hosted(scene.y).replica.last_position)
+        await scene.y.crash()
+        scene.y.start()
+        assert not await world.cluster.until(lambda: scene.x.leads, 5, 0.1)
+        assert "is corrupt" in world.cluster.failures[0]
+
+    run(5, story, **SETTINGS)
