@@ -19,7 +19,7 @@ from trizone.replication.effects import HardState
 from trizone.replication.messages import Entry
 from trizone.storagenode.log import records
 from trizone.storagenode.log.batch import NOT_WRITTEN, Batch, FlushQueue
-from trizone.storagenode.log.errors import LogTrimmed
+from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.frame_files import FrameFiles
 from trizone.storagenode.log.frames import BLOCK, FRAME_HEADER_BYTES
 from trizone.storagenode.log.index import LocalReplica, is_consecutive, location, segment_and_offset
@@ -266,11 +266,14 @@ class NodeLog:
         """The last durable position; below the first one if there is none. Raises KeyError likewise."""
         return self._index.replicas[partition].positions.last
 
-    def read(self, partition: int, first_position: int, bytes_max: int) -> tuple[Entry, ...]:
+    def read(
+        self, partition: int, first_position: int, bytes_max: int, *, up_to_damage: bool = False
+    ) -> tuple[Entry, ...]:
         """Read durable entries from a position on: up to `bytes_max` bytes, but at least one if any exists. Blocks.
 
         Raises LogTrimmed if the position was trimmed or the partition is absent by the time of the read, LogCorrupt on
-        a checksum mismatch, and LogUnreadable on a disk error.
+        a checksum mismatch, and LogUnreadable on a disk error. With `up_to_damage`, the last two are raised only if
+        no entry precedes the damage.
         """
         entries: list[Entry] = []
         room, locations, at = bytes_max, array("Q"), 0
@@ -280,7 +283,12 @@ class NodeLog:
                 if at >= len(locations):
                     return tuple(entries)
             segment, offset = segment_and_offset(locations[at])
-            start, body = self._files.read(segment, offset)
+            try:
+                start, body = self._files.read(segment, offset)
+            except LogCorrupt:
+                if not (entries and up_to_damage):
+                    raise
+                return tuple(entries)
             while True:
                 entry = _entry_at(body, offset - start, partition, first_position + len(entries))
                 if entry is None or (entries and len(entry.payload) + HEADER_BYTES > room):

@@ -17,5 +17,7 @@ class EntryReader:
         self._executor = executor
 
     async def read(self, partition: int, first_position: int, max_bytes: int) -> tuple[Entry, ...]:
-        """A partition's entries from `first_position` on. Raises LogTrimmed, LogCorrupt."""
-        return await self._executor.run(partial(self._log.read, partition, first_position, max_bytes))
+        """A partition's entries from `first_position` on, up to any damage. Raises LogTrimmed, LogCorrupt."""
+        return await self._executor.run(
+            partial(self._log.read, partition, first_position, max_bytes, up_to_damage=True)
+        )

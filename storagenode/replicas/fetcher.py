@@ -10,6 +10,7 @@ from trizone.replication.effects import Fetch
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogTrimmed
 from trizone.storagenode.log.reader import EntryReader
+from trizone.storagenode.replicas.health import Blocked
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
 
@@ -40,6 +41,7 @@ class EntryFetcher:
         except LogError as error:
             if isinstance(error, LogCorrupt):
                 self._damaged_segments.add(error)
+                hosted.change_health(Blocked("its log is damaged in entries that a follower lacks"))
             else:
                 _log.error("entries for a follower cannot be read: %s", error)
             entries, trimmed = (), False

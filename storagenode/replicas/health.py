@@ -73,6 +73,11 @@ class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
         return bool(self.faults)
 
     @property
+    def has_intact_rows(self) -> bool:
+        """Whether the store is right as far as it goes, although the log after it may be damaged."""
+        return self.faults <= LOG_FAULTS
+
+    @property
     def hides_rows(self) -> bool:
         """Whether even rows that pass their checksums may be wrong or missing."""
         return not self.faults <= _SPARE_OTHER_ROWS
@@ -90,7 +95,7 @@ class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def may_take_snapshots(self) -> bool:
         """A stranded replica has no better copy to lose, and would otherwise keep its node's log from being trimmed."""
-        return not self.faults or (self.state is HealthState.STRANDED and self.snapshot_is_useless)
+        return self.has_intact_rows or (self.state is HealthState.STRANDED and self.snapshot_is_useless)
 
 
 WHOLE: Final = ReplicaHealth()
@@ -105,7 +110,7 @@ class Found(NamedTuple):
 
 
 class Blocked(NamedTuple):
-    """An attempt at a repair must be repeated later."""
+    """A repair or a replay cannot go on for now."""
 
     blocking_reason: str
 
@@ -142,7 +147,7 @@ def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
                 reason=health.reason or reason,
                 covers=max(health.covers, covers),
             )
-        case Blocked(blocking_reason) if health.is_damaged:
+        case Blocked(blocking_reason) if health.state is not _WHOLE:
             return replace(health, blocking_reason=blocking_reason)
         case NoSource() if health.is_damaged:
             return replace(health, state=HealthState.STRANDED, blocking_reason="")

@@ -115,7 +115,7 @@ class SnapshotCopier:
             await self._sync(hosted)
             try:
                 snapshot = await self._take(hosted)
-                if snapshot is None or hosted.locked:
+                if snapshot is None or hosted.locked or hosted.replica.lacks_state:
                     return True
                 if (is_wasteful(hosted.store) or compacts(snapshot)) and self._has_space(hosted):
                     await self._compact(hosted, snapshot)
@@ -144,7 +144,7 @@ class SnapshotCopier:
         if not has_state(hosted):
             return None
         # Only the paged form keeps the intact rows of a store whose order is damaged.
-        packed = self._topology().enabled(Feature.PACKED_SNAPSHOTS) and not hosted.health.is_damaged
+        packed = self._topology().enabled(Feature.PACKED_SNAPSHOTS) and hosted.health.has_intact_rows
         copy = hosted.store.copy(packed=packed)
         rank = copy.applied.position, hosted.store.encrypted
         try:
@@ -212,7 +212,7 @@ class SnapshotCopier:
         found damage is also reported for repair.
         """
         try:
-            if not (hosted.locked or hosted.dropped or hosted.health.is_damaged):
+            if hosted.health.has_intact_rows and not (hosted.locked or hosted.dropped):
                 with contextlib.suppress(StoreLocked):
                     await require_whole(hosted.store, self._executor, self.pace.take, walk)
         except RowsDamaged as error:
@@ -360,6 +360,11 @@ class SnapshotCopier:
 def has_state(hosted: HostedReplica) -> bool:
     """Return whether the replica has a state to take a snapshot of: one that no fetch or repair is about to replace."""
     replica = hosted.replica
+    if hosted.health.is_damaged and hosted.health.has_intact_rows:
+        # It may be the only state left. The repair's download is newer, so it cannot get the same files.
+        return (
+            not hosted.dropped and replica.first_position - 1 <= hosted.store.applied().position < hosted.health.covers
+        )
     is_fetching = hosted.fetching or replica.wanted_snapshot is not None
     is_missing = hosted.dropped or replica.log_only or replica.lacks_state
     return not (is_missing or is_fetching) and hosted.health.may_take_snapshots
@@ -370,7 +375,7 @@ def _frozen_walk(hosted: HostedReplica) -> Iterator[RowWalk | None]:
     """Keep the store's present rows for their verification. Yield None if they cannot be verified."""
     walk = None
     try:
-        if not (hosted.locked or hosted.store.keys.missing or hosted.health.is_damaged):
+        if hosted.health.has_intact_rows and not (hosted.locked or hosted.store.keys.missing):
             walk = hosted.store.begin_walk(frozen=True)
     except DAMAGE as error:
         if not is_of_system(error):

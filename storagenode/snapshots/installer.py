@@ -426,7 +426,7 @@ class Installer:
                 return
             manifest = snapshot.manifest
             membership = Membership.decode(manifest.membership)
-            hosted.applying.clear()  # queued entries may be newer than the snapshot; the log supplies them again
+            hosted.lose_state()  # a leader steps down, since its new machine would not know the writes in flight
             hosted.perform(hosted.replica.snapshots.install(snapshot.position, manifest.epoch, membership))
             try:
                 await self._flusher.flushed()

@@ -12,7 +12,6 @@ from typing import Final
 
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import replication_pb2
-from trizone.storagenode.replicas.health import LOG_FAULTS
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import replica_on
@@ -124,7 +123,11 @@ class SnapshotSource:
     def _can_supply(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> bool:
         """Return whether the replica has a trustworthy snapshot for this request, or may take one."""
         if hosted.health.is_damaged:
-            return hosted.health.faults <= LOG_FAULTS and self._newest(hosted, request) is not None
+            return (
+                hosted.health.has_intact_rows
+                and has_state(hosted)
+                and request.position <= hosted.store.applied().position
+            )
         return not _waits_for_state(hosted)
 
     async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:

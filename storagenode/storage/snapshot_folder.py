@@ -19,6 +19,7 @@ from typing import Final
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.files import read_file, replace_file
 from trizone.dynamo.checksum import crc32
+from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest, encode_manifest
 from trizone.storagenode.storage.store import SYNC_BYTES, StoreError
 
@@ -245,9 +246,18 @@ class SnapshotFolder:
             self._of(snapshot.partition, snapshot.replica).remove(snapshot)
         except ValueError:
             return
-        self._disk.remove(f"{self._folder}/{snapshot.name}{_MANIFEST}")
-        self._disk.sync_directory(self._folder)
-        self._disk.remove(f"{self._folder}/{snapshot.name}{_DATA}")
+        manifest, data = (f"{self._folder}/{snapshot.name}{suffix}" for suffix in (_MANIFEST, _DATA))
+        try:
+            self._disk.remove(manifest)
+            self._disk.sync_directory(self._folder)
+            self._disk.remove(data)
+        except OSError as error:
+            if not is_out_of_space(error):
+                raise
+            for path in filter(self._disk.exists, (manifest, data)):  # the next start deletes empty files
+                with contextlib.closing(self._disk.open(path)) as file:
+                    file.truncate(0)
+                    file.sync()
 
     def _of(self, partition: int, replica: int) -> list[Snapshot]:
         return self._found.get((partition, replica), [])

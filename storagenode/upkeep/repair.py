@@ -252,9 +252,13 @@ class Repairs:
         """Try to fetch a peer's snapshot, and return what is left of the pause before the next attempt.
 
         While a peer is down, the pause is spent asking again, as long as that costs no download. If this replica
-        still leads, every hand-over has come back to it, so no peer is taken to be intact.
+        still leads, every hand-over has come back to it, so it serves what it can before it asks.
         """
-        outcomes = set() if hosted.replica.role == "leader" else await self._ask_peers(hosted)
+        if hosted.replica.role == "leader":
+            await self._declare_beyond_repair(hosted)
+            await self._ask_peers(hosted)  # one whose log is damaged cannot lead, but may have a snapshot
+            return pause_s
+        outcomes = await self._ask_peers(hosted)
         while hosted.health.is_damaged and not hosted.dropped:
             if outcomes <= {FetchOutcome.REFUSED, FetchOutcome.DAMAGED}:
                 await self._declare_beyond_repair(hosted)

@@ -96,7 +96,7 @@ async def every_expired_item_is_deleted(world):
 async def a_stranded_replica_that_hides_rows_serves_none(world):
     member, hosted = await filled(world, leader)
     hide_a_row(hosted)
-    with patch.multiple(member.node.upkeep.repairs, _rebuild_locally=skip, _hand_over=skip):
+    with patch.multiple(member.node.upkeep.repairs, _rebuild_locally=skip, _hand_over=skip, _ask_peers=skip):
         member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
         assert await world.cluster.until(lambda: problem_of(hosted) == "stranded", 1)
     reply = await world.client.call_once("Scan", {"TableName": TABLE, "ConsistentRead": True})

@@ -6,6 +6,7 @@ import errno
 from contextlib import nullcontext
 from dataclasses import replace
 from random import Random
+from unittest.mock import patch
 
 import lmdb
 import pytest
@@ -136,6 +137,14 @@ def test_without_a_snapshot_the_replica_waits_for_its_leader(
     assert folder.newest(PARTITION, REPLICA) is None
     replica.elections.start_election(100.0)
     assert replica.role == "follower"
+
+
+def test_a_snapshot_that_a_full_disk_cannot_unlink_does_not_return(disk, folder):
+    put_snapshot(folder, 20)
+    with patch.object(disk, "remove", side_effect=OSError(errno.ENOSPC, "no space")):
+        folder.remove_all(PARTITION, REPLICA)
+    SnapshotFolder(disk, "snapshots").open()
+    assert disk.list("snapshots") == []
 
 
 def test_a_log_from_the_beginning_needs_no_snapshot(folder: SnapshotFolder, stores: MemoryStores) -> None:

@@ -1,11 +1,14 @@
 """Locked replicas take turns in replaying their deferred entries, or fetch a state instead."""
 
+import asyncio
+
 from msgspec.structs import replace
 
 from tests.support.builders.node import LoneNode, receive
 from tests.support.fakes.router import ManualClock
 from tests.support.samples.partition import TABLE, Leader, item
 from tests.support.simulated.virtual_time import in_virtual_time
+from trizone.cluster.net.transport import TransportError
 from trizone.dynamo.table import DataKey, TableKeys
 from trizone.storagenode.state.locked import LockedMachine
 from trizone.storagenode.upkeep.locking import CHECK_SECONDS, STEP_SECONDS
@@ -39,7 +42,12 @@ async def test_a_long_replay_keeps_no_other_replica_waiting(monkeypatch):
 
 @in_virtual_time
 async def test_the_start_and_the_end_of_a_fetch_are_reported():
+    async def time_out(_address, _method, _message, timeout_s):
+        await asyncio.sleep(timeout_s)
+        raise TransportError("no answer")
+
     node = LoneNode(log_bytes_max=100_000)
+    node.transport.call = time_out
     hosted = node.follower()
     hosted.want_schema(ENCRYPTED)
     touched = node.replicas.watchlist(lambda _: False)
