@@ -277,7 +277,12 @@ class Replicas:
         if partition in self._hosted or partition in self._changing:
             return
         self._changing[partition] = child.replica
-        if (store := await self._opened(partition, child.replica)) is not None:
+        try:
+            store = await self._opened(partition, child.replica)
+        except (OSError, StoreError):  # the split tries again
+            del self._changing[partition]
+            raise
+        if store is not None:
             log.open_partition(partition, child.replica)
             log.append_hard_state(partition, child.hard_state)
             log.restart_partition(partition, child.epoch, child.position)

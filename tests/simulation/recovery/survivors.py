@@ -186,6 +186,7 @@ class Scene:
         self.is_recoverable = can_serve(disks, self.committed)
         self._isolate(x)
         await self.third.crash(power_lost=True)  # calls to it time out
+        del y.node.snapshots.keeper._next_due
         if state.y_store != "running":
             await self._stop(y, loses_store=state.y_store == "lost")
         if state.snapshot == "flipped":
@@ -236,8 +237,9 @@ class Scene:
 
     def check_commits(self):
         for replica in (self.hosted(self.x).replica, self.hosted(self.y).replica):
-            epoch = replica.epoch_at(replica.commit)
-            assert self.committed.get(replica.commit, epoch) == epoch, "a diverged entry is committed"
+            position = min(replica.commit, max(self.committed))
+            epoch = replica.epoch_at(position)
+            assert epoch in (None, self.committed.get(position, epoch)), "a diverged entry is committed"
 
     async def check_recovery(self):
         assert await self.cluster.until(self.serves, RECOVERY_S, 0.25), f"it stalls: {describe(self.cluster)}"
@@ -258,7 +260,9 @@ class Scene:
     async def _check_read(self, key, acknowledged):
         request = {"TableName": TABLE, "Key": {"id": {"S": key}}, "ConsistentRead": True}
         reply = await self.world.client.call_once("GetItem", request)
-        assert reply is None or reply.error or int(reply.body["Item"]["n"]["N"]) >= acknowledged
+        assert reply is None or reply.error or int(reply.body["Item"]["n"]["N"]) >= acknowledged, (
+            "an acknowledged write is lost"
+        )
 
 
 def judge(state, seed=5):

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 from contextlib import closing
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -217,3 +219,18 @@ def test_a_lost_row_is_repaired_and_not_passed_on():
         await finished(made, parent)
 
     run(9, story, in_memory=True, expected_errors=("not those that were written",))
+
+
+def test_a_child_that_fails_to_open_is_opened_later():
+    async def story(made):
+        parent = await filled(made)
+        registry = follower_node(made, parent).node.registry
+        with patch.object(registry, "_create_store", side_effect=OSError(errno.EIO, "the disk fails")) as create:
+            await order(made, parent)
+            await until(made, lambda: create.called)
+        await asyncio.sleep(0.1)
+        assert all("the disk fails" in failure for failure in made.cluster.failures)
+        made.cluster.failures.clear()  # the simulation notes each task that raises, although the split handles it
+        await finished(made, parent)
+
+    run(1, story)
