@@ -70,7 +70,10 @@ class Adoption:
             yield
         except (ApiError, NotLeader, LeadershipLost):
             raise
-        except Exception:  # such as a full disk: fail the call and log the cause
+        except OSError as error:  # such as a full disk
+            _log.error("%s: %s", failure, error)
+            raise internal() from None
+        except Exception:
             _log.exception("%s", failure)
             raise internal() from None
 

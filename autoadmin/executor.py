@@ -300,6 +300,8 @@ class Control:
             await self.change(make)
         except (NotLeader, LeadershipLost) as error:
             _log.info("a planned change was not made: %r", error)
+        except OSError as error:
+            _log.warning("a planned change could not be saved: %s", error)
         except Exception:  # the next report triggers a retry
             _log.exception("a planned change could not be made")
 

@@ -331,6 +331,8 @@ class AutoAdmin:
                 await serve(stream)
             except (NotLeader, LeadershipLost):
                 _log.debug("a stream ends, as this member leads no longer")
+            except OSError as error:
+                _log.warning("a stream ends, as its change could not be saved: %s", error)
             finally:
                 self._streams.pop(stream, None)
         else:
