@@ -48,6 +48,7 @@ def test_a_cluster_without_one_leading_node_is_live():
     assert violations_after(lambda cluster: next(node for node in cluster.nodes if node.leads).crash()) == []
 
 
+@pytest.mark.extended
 def test_a_cluster_without_a_majority_does_not_recover_and_pauses_everywhere():
     found = violations_after(lambda cluster: asyncio.gather(*(node.crash() for node in cluster.nodes[:2])))
     assert found[0].startswith("recovery:")

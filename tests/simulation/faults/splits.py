@@ -22,6 +22,7 @@ SUDDEN: Final = (
     *("kill node", "power loss", "power loss while writing", "kill while writing", "clean stop", "kill auto-admin"),
     *("kill router", "kill all nodes", "power loss everywhere", "leader cut off with a router", "hand over"),
     *("stopped process", "broken connections", "full disk", "failing disk", "wiped disk", "flipped bit in a row"),
+    *("damaged page", "lost stores", "full stores", "failing stores", "full or failing auto-admin"),
 )
 """Faults that take effect at once. Those that the storm has are aimed at splits."""
 AIMED_SHARE: Final = 0.25

@@ -152,6 +152,8 @@ class NodeMember(Member):
         self.log_is_damaged = self.needs_new_disk = False
         """Whether bits of its log have flipped; and whether it could not start any more because of that."""
         self.stores_are_damaged = False
+        self.met_quota = False
+        """Whether a write of this life has failed for lack of space, although the disk has some."""
         self._settings = StorageNodeSettings(
             cluster_id=CLUSTER_ID,
             region=cluster.place.region,
@@ -199,7 +201,7 @@ class NodeMember(Member):
         if self.log_is_damaged and isinstance(error, LogError):
             self.needs_new_disk = True
             return True
-        if self.disk.capacity is not None and isinstance(error, LogFull):
+        if (self.disk.capacity is not None or self.met_quota) and isinstance(error, LogFull):
             return True  # it was to stop, and could not write what was left
         return self.disk_fails and isinstance(error, OSError | LogError | StoreError)
 
@@ -278,11 +280,11 @@ class NodeMember(Member):
 
     def _died(self, *, power_lost: bool) -> None:
         node, self.node = self.node, None
-        self.disk_fails = self.disk.fault is not None
+        self.disk_fails, self.met_quota = self.disk.fault is not None, False
         if node is not None and hasattr(node, "upkeep"):
             scrub = node.upkeep.scrub
             self._cluster.totals["damage found"] += scrub.damaged_rows + scrub.wrong_sums + scrub.differences
-        if node is not None and hasattr(node, "snapshots"):
+        if node is not None and hasattr(node, "registry"):
             self._cluster.totals["elections"] += node.elections_won
             self._cluster.totals["snapshots"] += node.snapshots.copier.taken
             self._cluster.totals["snapshots installed"] += node.snapshots.installer.installed

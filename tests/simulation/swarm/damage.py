@@ -30,17 +30,19 @@ ROLL_CALL_S: Final = 30.0
 
 
 def damage_page(storm: Storm, node: Member | None) -> None:
-    """Damage one of the node's stores, whether it runs or not."""
+    """Damage one of the node's stores, perhaps one that it is still building."""
     if not _may_lose_data(storm, node) or node.folder is None:
         return
-    if not (paths := sorted(node.folder.glob("partitions/*/data.mdb"))):
+    if not (paths := sorted(path for path in node.folder.glob("partitions*/**/*.mdb") if path.name != "lock.mdb")):
         return
     _let_copies_finish()
     path, damage = storm.random.choice(paths), storm.random.choice(PAGE_DAMAGES)
-    storm.cluster.trace.note(f"{node.name} has damage in {path.parent.name}: {damage}")
+    storm.cluster.trace.note(f"{node.name} has damage in {path.relative_to(node.folder)}: {damage}")
     node.stores_are_damaged = True
-    with suppress(struct.error, OverflowError, RecursionError, FileNotFoundError):  # a power cut has left no tree
+    with suppress(struct.error, OverflowError, RecursionError, FileNotFoundError):  # it holds no tree
         pages = Pages(path.read_bytes())
+        if pages.rows and storm.random.random() < 0.3:
+            pages.aim_at(min(pages.rows))  # the rows that describe the store
         if damage == LOCK_FILE:
             change_last_transaction(path.with_name("lock.mdb"), storm.random.choice(WRONG_TRANSACTIONS))
         elif damage == LATER_PAGE:
@@ -70,6 +72,17 @@ async def damaged_page(storm: Storm) -> None:
         damage_snapshots(storm, node)
     if node is not None and storm.random.random() < 0.2:
         await node.crash()
+
+
+async def damaged_checkpoint(storm: Storm) -> None:
+    """After a power cut, the record of each checkpoint has a flipped bit."""
+    if (node := unlucky_node(storm)) is None or node.folder is None:
+        return
+    await node.crash(power_lost=True)
+    for record in sorted(node.folder.glob("partitions/*/checkpoint")) if node.down else ():
+        if content := bytearray(record.read_bytes()):
+            content[storm.random.randrange(len(content))] ^= 1 << storm.random.randrange(8)
+            put_back(record, content)
 
 
 async def lost_stores(storm: Storm) -> None:
@@ -130,4 +143,5 @@ KINDS: Final[dict[str, Fault]] = {
     "lost stores": lost_stores,
     "restored disk": restored_disk,
     "wiped auto-admin": wiped_auto_admin,
+    "damaged checkpoint": damaged_checkpoint,
 }

@@ -21,12 +21,16 @@ from tests.simulation.swarm.disk_calls import STATE, STORES, DiskCall, DiskCalls
 NEED_SPACE: Final = ("commit", "write", "allocate", "create", "rename")
 AIMED_SHARE: Final = 0.08
 """The chance to strike a stack at its first call. A repair makes some dozen different ones."""
+FOCUSED_SHARE: Final = 0.25
+SPARED_SHARE: Final = 0.015
+"""For starts, and calls outside the focus. They must mostly succeed, or nothing else happens."""
 
 
 class DiskErrors:
-    """`kinds` are faults for a storm."""
+    """`kinds` are faults for a storm. Aimed ones prefer stacks with `focus` in a module's or function's name."""
 
-    def __init__(self, storm: Storm, calls: DiskCalls) -> None:
+    def __init__(self, storm: Storm, calls: DiskCalls, focus: str) -> None:
+        self._focus = focus
         self._storm, self._hooks = storm, calls.hooks
         self._random = storm.cluster.random("disk errors")
         self._seen: Counter[tuple[object, ...]] = Counter()
@@ -37,6 +41,7 @@ class DiskErrors:
             "aimed EIO": partial(self._aim, partial(self._fail, EIO)),
             "aimed ENOSPC": partial(self._aim, self._fill),
             "aimed crash": partial(self._aim, self._crash),
+            "aimed stop": self.aimed(_stop),
         }
 
     def aimed(self, fault: Callable[[Storm, Member], None]) -> Fault:
@@ -74,8 +79,9 @@ class DiskErrors:
     async def _aim(self, strike: Callable[[DiskCall], None], storm: Storm) -> None:
         def hook(call: DiskCall) -> None:
             stack = tuple(_product_stack())
-            self._seen[stack] += 1
-            if not storm.over and self._random.random() < AIMED_SHARE / self._seen[stack]:
+            place = strike, call.machine, stack
+            self._seen[place] += 1
+            if not storm.over and self._random.random() < self._share(call.machine, stack) / self._seen[place]:
                 storm.cluster.trace.note(f"aimed at {call.machine.name}: {' < '.join(name for name, _ in stack)}")
                 strike(call)
 
@@ -83,11 +89,19 @@ class DiskErrors:
         await storm.last(1.0, 3.0)
         self._hooks.remove(hook)
 
+    def _share(self, machine: Member, stack: tuple[tuple[str, int], ...]) -> float:
+        if isinstance(machine, NodeMember) and not machine.node.address:
+            return SPARED_SHARE
+        if not self._focus:
+            return AIMED_SHARE
+        return FOCUSED_SHARE if any(self._focus in name for name, _ in stack) else SPARED_SHARE
+
     def _fail(self, code: int, call: DiskCall) -> None:
         if self._storm.over or (code == ENOSPC and call.operation not in NEED_SPACE):
             return
-        if code == EIO and isinstance(call.machine, NodeMember):
-            call.machine.disk_fails = True
+        if isinstance(call.machine, NodeMember):
+            call.machine.disk_fails |= code == EIO
+            call.machine.met_quota |= code == ENOSPC
         self._storm.cluster.totals[f"failed calls to {call.target}"] += 1
         self._storm.cluster.trace.note(f"{call.machine.name} fails to {call.operation} {call.target}: errno {code}")
         raise OSError(code, os.strerror(code))
@@ -101,10 +115,15 @@ class DiskErrors:
         self._storm.cluster.start_work(call.machine.crash(power_lost=self._random.random() < 0.5))
 
 
+def _stop(_storm: Storm, machine: Member) -> None:
+    if isinstance(machine, NodeMember):
+        machine.stop_cleanly()
+
+
 def _product_stack() -> Iterator[tuple[str, int]]:
     """Yield the functions and lines that lead here. Blocking work has no thread, so its callers are among them."""
     frame = sys._getframe()
     while frame is not None and (module := frame.f_globals["__name__"]) != "asyncio.events":
         if module.startswith("trizone."):
-            yield frame.f_code.co_name, frame.f_lineno
+            yield f"{module.split('.', 2)[-1]}.{frame.f_code.co_name}", frame.f_lineno
         frame = frame.f_back

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from random import Random
 from typing import Final
 
@@ -16,13 +16,16 @@ from tests.simulation.swarm.thresholds import LOWERED
 CAUSES: Final = (
     *("damaged page", "damaged page", "damaged page", "aimed page damage", "lost stores", "lost stores"),
     *("restored disk", "wiped disk", "flipped bit in a row", "flipped bit in the log", "power loss", "clean stop"),
+    *("aimed page damage", "damaged checkpoint", "split a node from the others", "wiped disk"),
 )
 """Faults that start a recovery."""
 OBSTACLES: Final = (
     *("aimed EIO", "aimed EIO", "aimed EIO", "aimed ENOSPC", "aimed ENOSPC", "aimed crash", "aimed snapshot damage"),
-    *("full stores", "failing stores", "failing disk"),
+    *("full stores", "failing stores", "failing disk", "aimed stop", "aimed page damage"),
 )
 """Faults that get in its way."""
+ENCRYPTING_S: Final = 2.0
+"""A storm lasts so much longer if all processes restart in it to get a key service."""
 OF_AUTO_ADMIN: Final = ("full or failing auto-admin", "full or failing auto-admin", "wiped auto-admin")
 
 
@@ -36,11 +39,16 @@ class SwarmPlan(Plan):
     pause: tuple[float, float] = (0.05, 0.6)
     lasting: str = "dead nodes"
     thresholds: tuple[str, ...] = ()
+    focus: str = ""
+    """A word in the names of the code that aimed faults prefer."""
+    other_tables: bool = False
+    """Whether tables are created and deleted during the storm."""
     log_replicas: bool = False
     """Whether a node of the largest zone is down from before the storm, so that log replicas stand in."""
 
     def __str__(self) -> str:
         notes = {"log replicas": self.log_replicas, "encrypted": self.encrypted, "at first plain": self.plain_seconds}
+        notes |= {"other tables": self.other_tables, f"focus on {self.focus}": self.focus}
         return ", ".join([*self.thresholds, *filter(notes.get, notes), *self.weights, f"lasting {self.lasting}"])
 
 
@@ -56,16 +64,36 @@ def draw_swarm(seed: int) -> SwarmPlan:
     )
     kinds = [random.choice(list(group)) for group, chance in groups if random.random() < chance]
     log_replicas = random.random() < 0.15
-    return SwarmPlan(
+    plan = SwarmPlan(
         weights=dict.fromkeys(kinds, 1.0),
         shape=_draw_shape(random, log_replicas=log_replicas),
-        features=Features(*(random.random() < chance for chance in (0.1, 0.2, 0.15))),
+        features=Features(*(random.random() < chance for chance in (0.1, 0.2, 0.15, 0.08))),
         encrypted=encrypted,
-        plain_seconds=random.uniform(0.2, 1.5) if encrypted and random.random() < 0.3 else 0.0,
+        plain_seconds=random.uniform(0.1, 0.6) if encrypted and random.random() < 0.3 else 0.0,
         lasting=random.choice(["dead nodes", *LASTING]),
         thresholds=tuple(name for name in LOWERED if random.random() < 0.6),
+        other_tables=random.random() < 0.15,
         log_replicas=log_replicas,
     )
+    seconds = plan.seconds + (ENCRYPTING_S if plan.plain_seconds else 0)
+    return replace(plan, seconds=seconds, focus=random.choice(["", *_focuses(plan)]))
+
+
+def _focuses(plan: SwarmPlan) -> list[str]:
+    """Return words for the rare work that this plan causes."""
+    caused = {
+        "encrypt": plan.plain_seconds,
+        "split": plan.shape.split_pause,
+        "compact": "compaction" in plan.thresholds,
+        "grow": "map growth" in plan.thresholds,
+        "retire": plan.other_tables,
+        "young": plan.other_tables,
+        "close": "clean stop" in plan.weights,
+        "source": plan.weights.keys() & {"wiped disk", "restored disk", "lost stores"},
+        "install": plan.weights.keys() & {"wiped disk", "restored disk", "lost stores"},
+        "repair": "damaged page" in plan.weights,
+    }
+    return list(filter(caused.get, caused))
 
 
 def _draw_shape(random: Random, *, log_replicas: bool) -> Shape:
@@ -76,8 +104,9 @@ def _draw_shape(random: Random, *, log_replicas: bool) -> Shape:
         "log_bytes_max": 960 << 10,
         "log_keep_seconds": random.choice((0.2, 0.2, 5.0)),
         "snapshot_log_bytes": random.choice((2 << 10, 8 << 10)),
-        "snapshot_bytes_per_second": random.choice((1 << 20, 4 << 20)),
-        "scrub_interval": random.choice((2.0, 5.0)),
+        "snapshot_bytes_per_second": random.choice((256 << 10, 1 << 20, 4 << 20)),
+        "scrub_interval": random.choice((2.0, 3.0)),
+        "scrub_bytes_per_second": random.choice((512 << 10, 32 << 20)),
         "second_follower_delay": random.choice((0.0, 0.02)),
     }
     return Shape(

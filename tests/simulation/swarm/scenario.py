@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import ChainMap
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
@@ -14,14 +15,14 @@ from tests.simulation.checkers.replicas import IN_USE, describe, replicas_of, to
 from tests.simulation.faults.disks import is_indispensable
 from tests.simulation.faults.lasting import LASTING, machines_in
 from tests.simulation.harness.shape import ZONES
-from tests.simulation.scenarios.scenario import MOVED_SECONDS, Failed, Mutate, Outcome, run_scenario
+from tests.simulation.scenarios.scenario import MOVED_SECONDS, SCRUBBED, Failed, Mutate, Outcome, run_scenario
 from tests.simulation.scenarios.storm import ItemScenario
 from tests.simulation.swarm import damage
 from tests.simulation.swarm.disk_calls import DiskCalls
 from tests.simulation.swarm.disk_errors import DiskErrors
 from tests.simulation.swarm.plans import SwarmPlan, draw_swarm
 from tests.simulation.swarm.thresholds import LOWERED, lowered
-from tests.simulation.workloads.items import TABLE
+from tests.simulation.workloads.items import TABLE, table_definition
 
 LOSING_LOGS: Final = ("wiped disk", "restored disk", "flipped bit in the log")
 LOG_REPLICAS_S: Final = 15.0
@@ -40,8 +41,9 @@ class _Swarm(ItemScenario):
 
     def __init__(self, seed: int, plan: SwarmPlan, folder: Path) -> None:
         super().__init__(seed, plan, folder)
+        self._changes_tables = False
         self._calls = DiskCalls(self.cluster)
-        errors = DiskErrors(self.storm, self._calls)
+        errors = DiskErrors(self.storm, self._calls, plan.focus)
         aimed = {"aimed page damage": damage.damage_page, "aimed snapshot damage": damage.damage_snapshots}
         self.storm.add_kinds(damage.KINDS | errors.kinds | {name: errors.aimed(each) for name, each in aimed.items()})
 
@@ -55,6 +57,19 @@ class _Swarm(ItemScenario):
         for number in range(12):
             item = {"k": {"S": f"first-{number}"}, "s": {"S": "-"}, "n": {"N": "0"}, "padding": {"S": "x" * 1500}}
             await self.clients[0].call("PutItem", {"TableName": TABLE, "Item": item})
+
+    def work(self) -> Sequence[Callable[[], Awaitable[None]]]:
+        return [*super().work(), *[self._use_other_table] * self._plan.other_tables]
+
+    async def _use_other_table(self) -> None:
+        """Let stores be created, and moved to the trash."""
+        call, table = self.clients[0].call, {"TableName": "other"}
+        self._changes_tables = True
+        await call("CreateTable", table_definition() | table)
+        await call("PutItem", {"Item": {"k": {"S": "one"}, "s": {"S": "-"}}} | table)
+        if await self.storm.last(0.0, 1.0):
+            await call("DeleteTable", table)
+        self._changes_tables = False
 
     async def _break(self) -> None:
         if self._plan.log_replicas:
@@ -84,6 +99,8 @@ class _Swarm(ItemScenario):
         """Let one zone keep a fault, as soon as the nodes have read their disks and show that it can be spared."""
         cluster, storm, lasting = self.cluster, self.storm, self._plan.lasting
         await storm.heal()
+        if not await cluster.until(self._tables_are_usable, MOVED_SECONDS, step=0.05):
+            raise Failed("a table stays unfinished, or its key refused")
         if not await cluster.until(lambda: any(self._spare_zones()), MOVED_SECONDS, step=0.005):
             raise Failed(f"the cluster never again survives the loss of a zone:\n{describe(cluster)}")
         zone = storm.random.choice(list(self._spare_zones()))
@@ -94,6 +111,15 @@ class _Swarm(ItemScenario):
             if found := await liveness_violations(cluster):
                 self.violations += [f"with {lasting} in {zone}:", *found]
         await storm.heal()
+
+    def _tables_are_usable(self) -> bool:
+        """Only auto-admin finishes a table or accepts a key again, and the lasting fault may end its only member."""
+        if not (self._plan.other_tables or self.storm.counts["disabled key"]):
+            return True
+        topology = topology_of(self.cluster)
+        tables = [topology.table_named(name) for name in topology.table_names()]
+        is_usable = all(table.status == "ACTIVE" and not table.key_refusal for table in tables)
+        return is_usable and self._keys_are_accepted() and not self._changes_tables
 
     def _spare_zones(self) -> Iterator[str]:
         """Yield the zones without which progress is promised."""
@@ -123,5 +149,7 @@ class _Swarm(ItemScenario):
         await super().settled(max(seconds, MOVED_SECONDS))
 
     async def look(self) -> None:
-        await self._repaired()
+        if any(self.storm.counts[kind] for kind in SCRUBBED):  # a zone that was dead has yet to find its damage
+            await asyncio.sleep(self.cluster.shape.settings["scrub_interval"])
+            await self._repaired()
         await super().look()
