@@ -3,7 +3,8 @@
 Users inject faults to test their applications. Routers pass their commands to this controller, which runs in
 auto-admin. The *agent* in each process (trizone/cluster/faults/agent.py) keeps a stream open, receives every new
 `FaultState` and acknowledges its version. Nodes are killed and frozen through their supervisor. A *hit* is a request
-that a fault affects. A *transition* is a change of a table that the fault slow-table shows as unfinished.
+that a fault affects. A *transition* is a change of a table that the fault slow-table shows as unfinished. A *lease*
+is a name that a client keeps renewing; the faults that it sets under that name end when it stops.
 
 Processes use the auto-admin member with the lowest address. One counter for all routers makes "the next N requests"
 exact. Faults live in memory only, so they need no quorum or disk space, and they end with this process.
@@ -24,7 +25,16 @@ import msgspec
 
 from trizone.cluster.faults import messages
 from trizone.cluster.faults.messages import TRANSITIONS_MAX, FaultState, NodeLocation, StoppedNodes, Transition
-from trizone.cluster.faults.model import KINDS, LINK_KINDS, REQUEST_KINDS, Fault, FaultError, FaultStatus, check_known
+from trizone.cluster.faults.model import (
+    KINDS,
+    LEASE_S,
+    LINK_KINDS,
+    REQUEST_KINDS,
+    Fault,
+    FaultError,
+    FaultStatus,
+    check_known,
+)
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Handlers, Stream
 from trizone.cluster.runtime.clock import Clock
@@ -34,6 +44,7 @@ from trizone.cluster.timekeeping.keeper import CALL_TIMEOUT_S as TIME_CALL_TIMEO
 from trizone.cluster.timekeeping.reporting import is_called
 
 ACTIVE_MAX: Final = 100
+LEASES_MAX: Final = 100
 ENDED_MAX: Final = 1_000
 """Ended faults are kept so that tests can read their hits."""
 CONNECT_TIMEOUT_S: Final = 2.0
@@ -52,6 +63,7 @@ class _FaultEntry:
 
     id: int
     fault: Fault
+    lease: str = ""
     hits: int = 0
     ends_at: float | None = None
     timer: asyncio.TimerHandle | None = None
@@ -95,6 +107,7 @@ class FaultController:
         self._ids = count(1)
         self._active: dict[int, _FaultEntry] = {}
         self._ended: dict[int, _FaultEntry] = {}
+        self._leases: dict[str, asyncio.TimerHandle] = {}
         self._nodes: dict[str, NodeLocation] = {}  # by address, as the last `AddFault` listed them
         self._expired_iterators: deque[str] = deque(maxlen=ENDED_MAX)  # digests of streams' shard iterators
         self._transitions: dict[str, _TransitionEntry] = {}  # by request id
@@ -115,6 +128,8 @@ class FaultController:
     async def close(self) -> None:
         """Cancel the timers, so that no node starts while the cluster stops."""
         self._end(self._active)
+        for timer in self._leases.values():
+            timer.cancel()
         async with self._supervising:  # a node must not be left half started
             self._tasks.cancel()
         await self._tasks.stop()
@@ -140,7 +155,8 @@ class FaultController:
             entries = await self._perform(msgspec.json.decode(message, type=messages.FaultCommand))
         except (FaultError, msgspec.DecodeError) as error:
             return msgspec.json.encode(messages.FaultReply(error=str(error)))
-        return msgspec.json.encode(messages.FaultReply(list(map(self._status, entries)), version=self._state.version))
+        faults = list(map(self._status, entries))
+        return msgspec.json.encode(messages.FaultReply(faults, version=self._state.version, leases=list(self._leases)))
 
     async def _perform(self, command: messages.FaultCommand) -> list[_FaultEntry]:
         """Execute a command, and return the faults that its reply describes. Raises FaultError."""
@@ -165,10 +181,16 @@ class FaultController:
                     self._end_transition(request_id)
                     await self._publish()
                 return []
-            case messages.AddFault(fault, nodes):
+            case messages.AddFault(fault, nodes, lease):
                 self._nodes = nodes
                 add = self._add_wrong_clock if fault.kind == "wrong-clock" else self._add
-                return [await add(fault)]
+                return [await add(fault, lease)]
+            case messages.CheckFault(fault, nodes):
+                self._nodes = nodes
+                await self._check(fault)
+                return []
+            case messages.RenewLease(name, clears):
+                return await self._renew(name, clears=clears)
             case messages.ListFaults(id_):
                 return self._select(id_)
             case messages.ClearFaults(id_):
@@ -178,6 +200,35 @@ class FaultController:
                     self._expired_iterators.clear()
                 await self._publish()
                 return entries
+
+    async def _check(self, fault: Fault) -> None:
+        """Raise FaultError if the fault's process is unknown, or if no supervisor can kill its node."""
+        if fault.process:
+            await self._find_process(fault.process)
+        if fault.kind in ("kill", "restart"):
+            names = [fault.node] if fault.node else [node.name for node in self._nodes.values()]
+            async with self._supervising:
+                await self._supervise(msgspec.structs.replace(self._stopped, killable=frozenset(names)))
+
+    async def _renew(self, lease: str, *, clears: bool) -> list[_FaultEntry]:
+        if lease in self._leases:
+            self._leases[lease].cancel()
+        elif len(self._leases) >= LEASES_MAX:
+            raise FaultError(f"There are {LEASES_MAX} leases already; try again later.")
+        self._leases[lease] = asyncio.get_running_loop().call_later(LEASE_S, self._end_lease, lease)
+        entries = [entry for entry in (self._ended | self._active).values() if entry.lease == lease]
+        if clears and entries:
+            self._end(entry.id for entry in entries)
+            await self._publish()
+        return entries
+
+    def _end_lease(self, lease: str) -> None:
+        """End its faults. They leave the lease, so that a client that comes back sees that they were cut short."""
+        del self._leases[lease]
+        for entry in list(self._active.values()):
+            if entry.lease == lease:
+                entry.lease = ""
+                self._expire(entry.id)
 
     def _select(self, id_: int | None) -> list[_FaultEntry]:
         """Return the fault with this id, active or ended, or all active faults for None. Raises FaultError."""
@@ -193,12 +244,14 @@ class FaultController:
             left_s = round(max(0.0, entry.ends_at - self._clock.boottime()), 3)
         return FaultStatus(entry.id, entry.fault, is_active, entry.hits, left_s)
 
-    async def _add(self, fault: Fault) -> _FaultEntry:
+    async def _add(self, fault: Fault, lease: str) -> _FaultEntry:
         """Activate a fault, wait until it is in effect, and schedule its end. Raises FaultError."""
         await self._await_agents(fault)
         if len(self._active) >= ACTIVE_MAX:
             raise FaultError(f"There are {ACTIVE_MAX} faults already; clear some.")
-        entry = _FaultEntry(next(self._ids), fault)
+        if lease and lease not in self._leases:
+            raise FaultError(f"There is no lease {lease}; it ends {LEASE_S:g} s after its last renewal.")
+        entry = _FaultEntry(next(self._ids), fault, lease)
         self._active[entry.id] = entry
         _log.info("fault %d begins: %r", entry.id, str(fault))
         try:
@@ -206,10 +259,10 @@ class FaultController:
         except FaultError:
             self._expire(entry.id)
             raise
-        # A restart has killed its node by now. It also ends the other faults that keep that node down.
+        # A restart has killed its node by now. It also ends the faults that keep it down: under a lease, only its own.
         if fault.kind == "restart":
             stops = [each for each in self._active.values() if each.fault.kind in ("kill", "freeze")]
-            self._end(each.id for each in stops if each.fault.node == fault.node)
+            self._end(each.id for each in stops if each.fault.node == fault.node and lease in ("", each.lease))
         # A kind without a duration happens once, and ends immediately.
         if "seconds" not in KINDS[fault.kind].optional:
             self._end([entry.id])
@@ -219,7 +272,7 @@ class FaultController:
             entry.timer = asyncio.get_running_loop().call_later(fault.seconds, self._expire, entry.id)
         return entry
 
-    async def _add_wrong_clock(self, fault: Fault) -> _FaultEntry:
+    async def _add_wrong_clock(self, fault: Fault, lease: str) -> _FaultEntry:
         """Add the fault under its process's full name, unless two zones would then be wrong. Raises FaultError."""
         process = await self._find_process(str(fault.process))
         async with self._shifting:
@@ -227,7 +280,7 @@ class FaultController:
             if zone and self._shifted_zone not in ("", zone):
                 await self._await_right_clocks(self._shifted_zone)
             self._shifted_zone = zone or self._shifted_zone
-            return await self._add(msgspec.structs.replace(fault, process=process))
+            return await self._add(msgspec.structs.replace(fault, process=process), lease)
 
     async def _find_process(self, wanted: str) -> str:
         """Return the full name of the one process with this name or address. Raises FaultError."""

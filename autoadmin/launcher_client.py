@@ -28,7 +28,7 @@ class LauncherClient:
             reply = msgspec.json.decode(await reader.readline(), type=FaultReply)
         except (OSError, msgspec.DecodeError):
             self.close()
-            if nodes.killed:
+            if nodes.killed or nodes.killable:
                 raise FaultError("Only trizone up can kill and start nodes; use freeze, or your supervisor.") from None
             return  # the transports hold a frozen node's messages anyway
         if reply.error:

@@ -17,8 +17,18 @@ import msgspec
 import orjson
 
 from trizone.cluster.faults.agent import FaultAgent
-from trizone.cluster.faults.messages import AddFault, ClearFaults, FaultState, ListFaults, NodeLocation
+from trizone.cluster.faults.messages import (
+    AddFault,
+    CheckFault,
+    ClearFaults,
+    FaultState,
+    ListFaults,
+    NodeLocation,
+    RenewLease,
+)
 from trizone.cluster.faults.model import (
+    CHECK_PATH,
+    LEASES_PATH,
     PATH,
     REQUEST_KINDS,
     STOP_KINDS,
@@ -48,6 +58,7 @@ from trizone.router.reads.index_catch_up import let_indexes_catch_up
 
 COMMAND_TIMEOUT_S: Final = 60.0
 _TARGET: Final = re.compile(PATH.encode() + rb"(?:/([0-9]{1,18}))?")
+_LEASE_TARGET: Final = re.compile(LEASES_PATH.encode() + rb"/([A-Za-z0-9-]{1,64})(/faults)?")
 
 
 class RouterFaults:
@@ -114,19 +125,29 @@ class RouterFaults:
             return partial(self._transitions.plan, operation, waits=True)
         return operation.spec.plan
 
-    async def add(self, fault: Fault) -> Sequence[FaultStatus]:
+    async def add(self, fault: Fault, lease: str = "") -> Sequence[FaultStatus]:
         """Check a fault, do what its kind needs beforehand, and set it in the whole region. Return its status."""
-        self._check_allowed()
-        await self._catalog.refresh()
-        check_fault(fault, self._catalog.topology, self._operations, self._catalog.regions)
+        await self._validate(fault)
         if (add_followers := self._add_followers) is None or fault.kind in REQUEST_KINDS:
-            return await self._set(fault)
+            return await self._set(fault, lease)
         async with self._awaiting_followers:
             await add_followers()
             self._add_followers = None  # no later partition is lazy
-            return await self._set(fault)
+            return await self._set(fault, lease)
 
-    async def _set(self, fault: Fault) -> Sequence[FaultStatus]:
+    async def _validate(self, fault: Fault) -> None:
+        self._check_allowed()
+        await self._catalog.refresh()
+        check_fault(fault, self._catalog.topology, self._operations, self._catalog.regions)
+
+    async def _check(self, fault: Fault) -> Sequence[FaultStatus]:
+        await self._validate(fault)
+        return await self._agent.command(CheckFault(fault, self._nodes()), COMMAND_TIMEOUT_S)
+
+    def _nodes(self) -> dict[str, NodeLocation]:
+        return {node.address: NodeLocation(node.name, node.zone) for node in self._catalog.topology.nodes.values()}
+
+    async def _set(self, fault: Fault, lease: str) -> Sequence[FaultStatus]:
         topology = self._catalog.topology
         if fault.kind == "stale-index":  # it is to hide only later writes
             tables = filter(None, map(self._catalog.find, [fault.table] if fault.table else topology.table_names()))
@@ -135,8 +156,7 @@ class RouterFaults:
             await split_shards(fault, self._catalog)
         elif fault.kind in STOP_KINDS and fault.node is None:  # the other processes look only at the node
             fault = msgspec.structs.replace(fault, node=await find_leader(fault, self._catalog, self._transport))
-        nodes = {node.address: NodeLocation(node.name, node.zone) for node in topology.nodes.values()}
-        return await self._agent.command(AddFault(fault, nodes), COMMAND_TIMEOUT_S)
+        return await self._agent.command(AddFault(fault, self._nodes(), lease), COMMAND_TIMEOUT_S)
 
     async def list(self, id_: int | None = None) -> Sequence[FaultStatus]:
         """Return the active faults, or the one with this id even if it has ended."""
@@ -161,7 +181,21 @@ class RouterFaults:
         except orjson.JSONDecodeError:
             raise validation("A fault must be a JSON object.") from None
 
-    async def _route(self, request: HttpRequest) -> Sequence[FaultStatus]:
+    async def _route(self, request: HttpRequest) -> Sequence[FaultStatus] | Sequence[str]:
+        self._check_allowed()
+        if (request.method, request.target) == (b"PUT", CHECK_PATH.encode()):
+            return await self._check(fault_from(orjson.loads(request.body)))
+        if (request.method, request.target) == (b"GET", LEASES_PATH.encode()):
+            return await self._agent.leases(COMMAND_TIMEOUT_S)
+        if found := _LEASE_TARGET.fullmatch(request.target):
+            lease = found[1].decode()
+            match request.method, found[2]:
+                case b"PUT", None:
+                    return await self._agent.command(RenewLease(lease), COMMAND_TIMEOUT_S)
+                case b"PUT", b"/faults":
+                    return await self.add(fault_from(orjson.loads(request.body)), lease)
+                case b"DELETE", b"/faults":
+                    return await self._agent.command(RenewLease(lease, clears=True), COMMAND_TIMEOUT_S)
         if found := _TARGET.fullmatch(request.target):
             id_ = int(found[1]) if found[1] else None
             match request.method:

@@ -143,7 +143,7 @@ def client_error(error: ApiError, advice: str = "") -> ClientError:
 def _refusal(endpoint: Endpoint, path: str, error: ApiError) -> ClientError:
     is_command = path.startswith(COMMANDS_PATH)
     if error.type == "ValidationException" or (
-        (is_command or path == FAULTS_PATH) and error.type == "ServiceUnavailable"
+        (is_command or path.startswith(FAULTS_PATH)) and error.type == "ServiceUnavailable"
     ):
         return client_error(error)
     if error.status == 400 and error.type != NOT_AN_API_ERROR:

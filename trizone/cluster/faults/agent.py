@@ -89,6 +89,10 @@ class FaultAgent:
         """
         return (await self._call(action, seconds)).faults
 
+    async def leases(self, seconds: float) -> list[str]:
+        """Return the names of the leases that have not ended. Raises FaultError."""
+        return (await self._call(messages.ListFaults(), seconds)).leases
+
     async def catch_up(self, seconds: float) -> None:
         """Wait at most `seconds` until this process has every state that another one may have."""
         with suppress(FaultError, TimeoutError):

@@ -65,10 +65,25 @@ class FaultState(msgspec.Struct, frozen=True):
 
 
 class AddFault(msgspec.Struct, frozen=True, tag=True):
-    """Set a fault that the router has validated."""
+    """Set a fault that the router has validated. With a `lease`, it ends at the latest when that does."""
 
     fault: Fault
     nodes: dict[str, NodeLocation]
+    lease: str = ""
+
+
+class CheckFault(msgspec.Struct, frozen=True, tag=True):
+    """Fail if this deployment cannot carry the fault out. It sets nothing."""
+
+    fault: Fault
+    nodes: dict[str, NodeLocation]
+
+
+class RenewLease(msgspec.Struct, frozen=True, tag=True):
+    """Begin or prolong a lease, and list its faults, also the ended ones. With `clears`, end them first."""
+
+    name: str
+    clears: bool = False
 
 
 class ListFaults(msgspec.Struct, frozen=True, tag=True):
@@ -104,7 +119,9 @@ class CancelTransition(msgspec.Struct, frozen=True, tag=True):
     request_id: str
 
 
-FaultAction: TypeAlias = AddFault | ListFaults | ClearFaults | CountHit | BeginTransition | CancelTransition
+FaultAction: TypeAlias = (
+    AddFault | CheckFault | RenewLease | ListFaults | ClearFaults | CountHit | BeginTransition | CancelTransition
+)
 
 
 class FaultCommand(msgspec.Struct, frozen=True):
@@ -120,13 +137,18 @@ class FaultReply(msgspec.Struct, frozen=True):
     faults: list[FaultStatus] = []
     error: str = ""
     version: int = 0
+    leases: list[str] = []
 
 
 class StoppedNodes(msgspec.Struct, frozen=True):
-    """The storage nodes that the supervisor keeps down or suspended. All others run."""
+    """The storage nodes that the supervisor keeps down or suspended. All others run.
+
+    The supervisor refuses the message unless it could also kill the nodes in `killable`.
+    """
 
     killed: frozenset[str] = frozenset()
     frozen: frozenset[str] = frozenset()
+    killable: frozenset[str] = frozenset()
 
 
 def launcher_socket(pid: int, cluster_id: str) -> str:

@@ -13,6 +13,10 @@ from msgspec import Meta
 from trizone.cluster.runtime.text_files import closest, suggestion
 
 PATH: Final = "/trizone/faults"
+CHECK_PATH: Final = f"{PATH}/check"
+LEASES_PATH: Final = f"{PATH}/leases"
+LEASE_S: Final = 8.0
+"""A lease and its faults end this long after its last renewal. It outlasts the restart of a router."""
 DEFAULT_SECONDS: Final = 600.0
 """How long a fault from the command line or the console lasts, unless the user chooses another time."""
 OFFSET_MAX_S: Final = 10**9
