@@ -13,6 +13,8 @@ from trizone.cluster.runtime.text_files import TextError, closest, parse_toml, r
 from trizone.errors import CommandError
 
 LIBRARY = Path(__file__).with_name("library")
+WORKLOAD = "@workload"
+"""As a fault's `table`, it stands for the workload's tables. No table can have this name."""
 
 _Seconds = Annotated[float, Meta(gt=0, le=3600)]
 

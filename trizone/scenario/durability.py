@@ -13,6 +13,8 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any, NamedTuple
 
+import orjson
+
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.expressions.update import apply_update, creates_item
@@ -20,18 +22,21 @@ from trizone.dynamo.values import Item, canonical_item, dump, load
 from trizone.router.catalog import table_name
 from trizone.router.partiql.parse import parse
 from trizone.router.partiql.statements import source_of
+from trizone.scenario.checks import PROOFS_MAX
 from trizone.scenario.history import CallAttempt
 
 RESULTS_MAX = 500
+SHOWN_MAX = 300
 _ABSENT = b""
 _KINDS = ("Put", "Update", "Delete")
 
 
 class TableContent(NamedTuple):
-    """A table at the end of the run."""
+    """A table's written items at the end of the run. `began_empty` is false if it is older than the run."""
 
     key_names: list[str]
     items: list[Item]
+    began_empty: bool = True
 
     def key_of(self, item: Item) -> bytes:
         """An item's key, in canonical form."""
@@ -40,12 +45,18 @@ class TableContent(NamedTuple):
 
 @dataclass
 class ItemAudit:
-    """`lost` and `repeated` name items. `unchecked` counts the writes whose result cannot be derived."""
+    """`lost` and `repeated` name items. `unchecked` counts the writes whose result cannot be derived.
+
+    `unknown_start` counts the items that may be older than the run, and were only updated. `proofs` has the last writes
+    of the first wrong items.
+    """
 
     checked: int = 0
     unchecked: int = 0
     lost: list[str] = field(default_factory=list)
     repeated: list[str] = field(default_factory=list)
+    unknown_start: int = 0
+    proofs: dict[str, list[str]] = field(default_factory=dict)
 
 
 class _ItemWrite(NamedTuple):
@@ -56,8 +67,8 @@ class _ItemWrite(NamedTuple):
     """A later attempt of its call may have been applied too."""
 
 
-def audit(calls: Sequence[Sequence[CallAttempt]], tables: Mapping[str, TableContent]) -> ItemAudit:
-    """Check every written item of these tables."""
+def audit(calls: Sequence[Sequence[CallAttempt]], tables: Mapping[str, TableContent], began: float = 0.0) -> ItemAudit:
+    """Check every written item of these tables. The times in proofs count from `began`."""
     result = ItemAudit()
     effective = [each for call in calls for each in call if each.outcome in ("done", "unknown")]
     deleted = {
@@ -81,8 +92,19 @@ def audit(calls: Sequence[Sequence[CallAttempt]], tables: Mapping[str, TableCont
     }
     for (name, key), writes in by_item.items():
         writes.sort(key=lambda each: each.attempt.began)
-        _judge(result, f"{name} {key.decode()}", writes, stored.get((name, key), _ABSENT))
+        if tables[name].began_empty or any(each.kind != "Update" and not each.attempt.failed for each in writes):
+            _judge(result, f"{name} {key.decode()}", writes, stored.get((name, key), _ABSENT), began)
+        elif any(not each.attempt.failed for each in writes):
+            result.unknown_start += 1
     return result
+
+
+def written_items(calls: Sequence[Sequence[CallAttempt]]) -> dict[str, list[Item]]:
+    """The items or keys that the calls may have written, by table."""
+    found = defaultdict(list)
+    for write in _writes(calls):
+        found[table_name(write.request["TableName"])].append(write.request.get("Item") or write.request.get("Key", {}))
+    return found
 
 
 def _writes(calls: Sequence[Sequence[CallAttempt]]) -> Iterator[_ItemWrite]:
@@ -103,14 +125,25 @@ def _writes(calls: Sequence[Sequence[CallAttempt]]) -> Iterator[_ItemWrite]:
                     yield from (_ItemWrite(attempt, kind, action[kind], retried) for kind in _KINDS if action.get(kind))
 
 
-def _judge(result: ItemAudit, name: str, writes: list[_ItemWrite], stored: bytes) -> None:
+def _judge(result: ItemAudit, name: str, writes: list[_ItemWrite], stored: bytes, began: float) -> None:
     if stored not in (_results([write for write in writes if not write.retried]) or ()):
         possible = _results(writes)
         if possible is None or not _order_is_known(writes):
             result.unchecked += len(writes)
             return
         (result.repeated if stored in possible else result.lost).append(name)
+        if len(result.proofs) < PROOFS_MAX:
+            result.proofs[name] = [*_shown(writes, began), f"at the end: {stored.decode()[:SHOWN_MAX] or 'no item'}"]
     result.checked += 1
+
+
+def _shown(writes: list[_ItemWrite], began: float) -> Iterator[str]:
+    """The last writes, and the first of those that were retried."""
+    yield f"{len(writes)} writes, of which {sum(each.retried for each in writes)} were sent again:"
+    for each in [each for each in writes[:-PROOFS_MAX] if each.retried][:PROOFS_MAX] + writes[-PROOFS_MAX:]:
+        times = f"{each.attempt.began - began:.6f} {each.attempt.ended - began:.6f}"
+        outcome = each.attempt.outcome + (", sent again" if each.retried else "")
+        yield f"{times} {each.kind} {orjson.dumps(each.request).decode()[:SHOWN_MAX]}: {outcome}"
 
 
 def _order_is_known(writes: list[_ItemWrite]) -> bool:

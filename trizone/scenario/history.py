@@ -13,6 +13,8 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 import orjson
 
 from trizone.router.catalog import table_name
+from trizone.router.partiql.parse import parse
+from trizone.router.partiql.statements import source_of
 
 Outcome: TypeAlias = Literal["done", "refused", "retryable", "unknown"]
 """`refused` is a final answer, such as a failed condition. After `unknown`, a write may have been applied."""
@@ -59,6 +61,17 @@ class CallAttempt(NamedTuple):
         if statements := self.statements:
             return "read" if statements[0].lstrip().upper().startswith("SELECT") else "write"
         return "write" if self.operation in _WRITES else "read" if self.operation in _READS else "other"
+
+    @property
+    def changed_tables(self) -> set[str]:
+        """The tables that it creates, or whose items it writes."""
+        if self.access != "write" and self.operation != "CreateTable":
+            return set()
+        if self.statements:
+            return {table_name(source_of(parse(text).statement).table) for text in self.statements}
+        actions = self.request.get("TransactItems", [{self.operation: self.request}])
+        parts = (part for action in actions for kind, part in action.items() if part and kind != "ConditionCheck")
+        return {table_name(part["TableName"]) for part in parts}
 
 
 @dataclass(slots=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import http.client
+import os
 import socket
 import sys
 import time
@@ -10,6 +11,7 @@ from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
+from trizone.client.dynamo_client import trusting
 from trizone.client.target import parse_endpoint
 from trizone.cluster.catalog.mappings import API_PATH as MAPPINGS_PATH
 from trizone.cluster.catalog.mappings import HOST_PATH
@@ -20,14 +22,18 @@ from trizone.scenario.history import SeenRequest, seen
 
 
 class RecordingProxy(ThreadingHTTPServer):
-    """Times are those of `time.monotonic`. `before` gets each request's operation, and may hold the request up."""
+    """Times are those of `time.monotonic`. `before` gets each request's operation and body, and may hold it up.
+
+    Requests keep their Host header, and so their signatures. The proxy signs nothing itself.
+    """
 
     request_queue_size = 512
 
-    def __init__(self, endpoint: str, port: int, before: Callable[[str], None]) -> None:
+    def __init__(self, endpoint: str, port: int, before: Callable[[str, bytes], None]) -> None:
         super().__init__((HOST, port), _Forwarder)
         self.endpoint = f"http://{HOST}:{self.server_port}"
         self.upstream = parse_endpoint(endpoint)
+        self.trusted = trusting(os.environ.get("AWS_CA_BUNDLE", "")) if self.upstream.scheme == "https" else None
         self.before = before
         self.requests: list[SeenRequest] = []
         self.in_flight: dict[object, tuple[float, str, bytes]] = {}
@@ -51,7 +57,12 @@ class _Forwarder(BaseHTTPRequestHandler):
     server: RecordingProxy
 
     def handle(self) -> None:
-        self._upstream = http.client.HTTPConnection(self.server.upstream.host, self.server.upstream.port)
+        (_, host, port), trusted = self.server.upstream, self.server.trusted
+        self._upstream = (
+            http.client.HTTPSConnection(host, port, context=trusted)
+            if trusted
+            else http.client.HTTPConnection(host, port)
+        )
         try:
             super().handle()
         finally:
@@ -75,7 +86,7 @@ class _Forwarder(BaseHTTPRequestHandler):
         if coding := self.headers.get("content-encoding"):
             body = decompress(sent, coding.encode(), BODY_MAX) or b""
         proxy, operation = self.server, self.headers.get("x-amz-target", "").rpartition(".")[2]
-        proxy.before(operation)
+        proxy.before(operation, body)
         began = time.monotonic()
         proxy.in_flight[self] = (began, operation, body)
         answer = self._forward(sent)

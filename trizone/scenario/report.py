@@ -1,67 +1,158 @@
-"""A run's report: one HTML file without scripts or outside resources."""
+"""A run's report: for the terminal, as JSON, and as one HTML file without scripts or outside resources."""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Sequence
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
 from html import escape
+from pathlib import Path
+from typing import Any, NamedTuple
 
-from trizone.cluster.faults.model import REQUEST_KINDS
+from trizone.errors import explaining_os_errors
+from trizone.local.output_files import write_output
+from trizone.local.terminal import print_table, printable
 from trizone.scenario.chart import chart
-from trizone.scenario.verdicts import ScenarioCheck, ScenarioRun
+from trizone.scenario.checks import ScenarioCheck
+from trizone.scenario.chronicle import Chronicle
+from trizone.scenario.traffic import TrafficInterval
 
 CHECK_COLUMNS = ("result", "expected", "observed")
 _STYLE = """
-body { font: 15px/1.5 system-ui, sans-serif; color: #222; max-width: 960px; margin: 2em auto; padding: 0 1em }
-table { border-collapse: collapse; margin: 1em 0; display: block; overflow-x: auto }
-th, td { text-align: left; padding: .25em 2em .25em 0; border-bottom: 1px solid #ddd; overflow-wrap: break-word }
+body { font: 15px/1.5 system-ui, sans-serif; color: #1f2328; background: #fff; max-width: 960px; margin: 2em auto;
+  padding: 0 1em; overflow-wrap: anywhere }
+h1 { margin-bottom: 0 } h2 { margin: 1.6em 0 .4em; font-size: 1.2em } p, dt, th { color: #59636e }
+h1 span { font-size: .6em; vertical-align: middle; padding: .2em .7em; border: 2px solid; border-radius: 1em }
+dl { display: flex; flex-wrap: wrap; gap: .7em } dd { margin: 0; font-size: 1.4em; font-weight: 600 }
+dl div { flex: 1 0 7em; background: #f6f8fa; border-radius: 8px; padding: .6em 1em } dt, th { font-size: 13px }
+table { border-collapse: collapse; margin: 1em 0; width: 100% }
+th, td { text-align: left; vertical-align: top; padding: .3em 1.5em .3em 0; border-bottom: 1px solid #e6e8eb }
+td:first-child { white-space: nowrap; width: 6em } td[class] { font-weight: 600 }
+pre { background: #fff6f5; border-left: 3px solid #c8372d; padding: .8em; overflow-x: auto; font-size: 12px }
+summary { cursor: pointer } figure { margin: 0; overflow-x: auto } svg { min-width: 640px }
 @media (max-width: 600px) { th, td { padding-right: .6em; font-size: 12px } }
-.passed { color: #1a7f37 } .failed { color: #c8372d }
+.passed { color: #1a7f37 } .failed { color: #c8372d } .undecided { color: #9a6700 }
 """
 
 
-def check_rows(checks: Iterable[ScenarioCheck]) -> list[tuple[str, str, str]]:
-    """The rows under `CHECK_COLUMNS`."""
-    return [("passed" if each.passed else "FAILED", each.expected, each.observed) for each in checks]
+class RunReport(NamedTuple):
+    """All that is known of a finished run."""
+
+    name: str
+    description: str
+    endpoint: str
+    seconds: float
+    checks: Sequence[ScenarioCheck]
+    chronicle: Chronicle
+
+    @property
+    def result(self) -> str:
+        """The worst result of a check."""
+        results = {each.result for each in self.checks}
+        return "failed" if "failed" in results else "passed" if results == {"passed"} else "undecided"
 
 
-def totals(run: ScenarioRun) -> str:
-    """The counts of requests, errors and retries."""
-    errors, retries = sum(bool(each.error) for each in run.requests), sum(each.retry for each in run.requests)
-    return f"Requests: {len(run.requests)}, errors: {errors}, retries: {retries}."
+def publish(report: RunReport, html_path: Path, json_path: Path | None = None) -> int:
+    """Print the verdict, write the files, and return the exit code. Raises CommandError."""
+    print_table(CHECK_COLUMNS, _check_rows(report))
+    _write(html_path, html_report(report))
+    if json_path:
+        _write(json_path, json.dumps(json_report(report), indent=2) + "\n")
+    print(f"{report.chronicle.traffic.totals()} The report is in {printable(str(html_path))}.")
+    return 0 if report.result == "passed" else 1
 
 
-def html_report(run: ScenarioRun, checks: Sequence[ScenarioCheck]) -> str:
+def json_report(report: RunReport) -> dict[str, Any]:
+    """The report for programs. Times are seconds after the start."""
+    chronicle, traffic = report.chronicle, report.chronicle.traffic
+    return {
+        "name": report.name,
+        "description": report.description,
+        "endpoint": report.endpoint,
+        "seconds": report.seconds,
+        "result": report.result,
+        "checks": [each._asdict() | {"passed": bool(each.passed), "result": each.result} for each in report.checks],
+        "faults": [asdict(each) for each in chronicle.faults],
+        "events": [each._asdict() for each in sorted(chronicle.events)],
+        "errors": dict(traffic.errors),
+        "totals": _figures(sum(traffic.intervals, TrafficInterval())),
+        "interval_seconds": traffic.step_s,
+        "intervals": [
+            {"at": number * traffic.step_s, **_figures(each)} for number, each in enumerate(traffic.intervals)
+        ],
+    }
+
+
+def html_report(report: RunReport) -> str:
     """The whole page."""
-    name, verdict = escape(run.scenario.name), "passed" if all(each.passed for each in checks) else "failed"
-    faults = [
-        (
-            each.fault,
-            f"{each.began - run.began:.2f} s",
-            f"{each.ended - run.began:.2f} s",
-            each.hits if each.fault.kind in REQUEST_KINDS else "-",
-        )
-        for each in run.faults
-    ]
-    errors = Counter(each.error for each in run.requests if each.error).most_common()
+    name, result, chronicle = escape(report.name), report.result, report.chronicle
+    errors = [(f"{count:,}", error) for error, count in chronicle.traffic.errors.most_common()]
+    history = [(f"{at:.2f} s", kind, printable(text)) for at, kind, text in sorted(_history(chronicle))]
     return f"""<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
-<title>{name}: {verdict}</title><style>{_STYLE}</style>
-<h1>{name}: <span class="{verdict}">{verdict}</span></h1>
-<p>{escape(run.scenario.description)}</p>
-{_table(CHECK_COLUMNS, check_rows(checks))}
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<title>{name}: {result}</title><style>{_STYLE}</style>
+<h1>{name} <span class="{result}">{result}</span></h1>
+<p>{escape(report.description)} It ran for {report.seconds:.1f} s on {escape(report.endpoint)}.</p>
+{_table(CHECK_COLUMNS, _check_rows(report))}
+{"".join(_proofs(each) for each in report.checks if each.proofs)}
 <h2>What the client saw</h2>
-<p>{totals(run)}</p>
-{chart(run)}
-{_table(("fault", "from", "until", "requests affected"), faults)}
-{_table(("error", "requests"), errors)}
+<dl>{"".join(f"<div><dt>{title}</dt><dd>{value}</dd></div>" for title, value in _tiles(chronicle))}</dl>
+<figure>{chart(chronicle, report.seconds)}</figure>
+{_table(("requests", "error"), errors)}
+<h2>What happened</h2>
+{_table(("time", "kind", "event"), history) or "<p>There was no fault, and the cluster did not change.</p>"}
 </html>
 """
 
 
-def _table(columns: Sequence[str], rows: Sequence[Sequence[object]]) -> str:
-    def row(tag: str, cells: Sequence[object]) -> str:
-        start = '<tr class="failed">' if cells[0] == "FAILED" else "<tr>"
-        return start + "".join(f"<{tag}>{escape(str(cell))}</{tag}>" for cell in cells) + "</tr>"
+def _write(path: Path, text: str) -> None:
+    with explaining_os_errors(f"The report cannot be written to {path}"):
+        write_output(path, text.encode(errors="replace"), replaces=True)
 
-    return f"<table>{row('th', columns)}{''.join(row('td', each) for each in rows)}</table>" if rows else ""
+
+def _check_rows(report: RunReport) -> list[tuple[str, str, str]]:
+    return [("passed" if each.passed else each.result.upper(), each.expected, each.observed) for each in report.checks]
+
+
+def _figures(interval: TrafficInterval) -> dict[str, float | None]:
+    return {
+        "requests": interval.requests,
+        "errors": interval.errors,
+        "retries": interval.retries,
+        "median_ms": interval.latency_ms(0.5),
+        "p99_ms": interval.latency_ms(0.99),
+        "longest_ms": interval.latency_ms(1),
+    }
+
+
+def _tiles(chronicle: Chronicle) -> Iterator[tuple[str, str]]:
+    for name, value in _figures(sum(chronicle.traffic.intervals, TrafficInterval())).items():
+        if value is not None:
+            title = name.replace("_ms", " latency")
+            yield title, f"{value:,}" if title == name else f"{value:,.{1 if value < 100 else 0}f} ms"
+
+
+def _history(chronicle: Chronicle) -> Iterator[tuple[float, str, str]]:
+    yield from chronicle.events
+    for each in chronicle.faults:
+        hits = "" if each.hits is None else f"requests affected: {each.hits:,}"
+        parts = (f"{each.label}, until {each.ended:.2f} s", hits, each.problem)
+        yield each.began, "fault", "; ".join(filter(None, parts))
+
+
+def _proofs(check: ScenarioCheck) -> str:
+    first, *others = (f"<pre>{escape(proof)}</pre>" for proof in check.proofs)
+    more = f"<details><summary>{len(others)} more</summary>{''.join(others)}</details>" if others else ""
+    legend = "<p>Each operation begins with the seconds at which it was sent and answered.</p>"
+    return f"<h2>Violated: {escape(check.expected)}</h2>{legend}{first}{more}"
+
+
+def _table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    def cell(text: str) -> str:
+        start = f'<td class="{text.lower()}">' if text in ("passed", "FAILED", "UNDECIDED") else "<td>"
+        return f"{start}{escape(text)}</td>"
+
+    head = "".join(f"<th>{column}</th>" for column in columns)
+    body = "".join(f"<tr>{''.join(map(cell, row))}</tr>" for row in rows)
+    return f"<table><tr>{head}</tr>{body}</table>" if rows else ""

@@ -1,27 +1,17 @@
-"""The record of a run, and whether it met the scenario's expectations."""
+"""The record of a program's run, and whether it met the scenario's expectations."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import NamedTuple
 
-from trizone.cluster.faults.model import REQUEST_KINDS, Fault
 from trizone.launcher.supervisor import how_it_ended
 from trizone.local.terminal import counted
+from trizone.scenario.checks import ScenarioCheck
+from trizone.scenario.chronicle import FaultSpan
 from trizone.scenario.definition import Scenario
 from trizone.scenario.durability import ItemAudit
 from trizone.scenario.history import CallAttempt, SeenRequest
-
-
-@dataclass
-class FaultSpan:
-    """When a fault was in effect."""
-
-    fault: Fault
-    began: float
-    ended: float
-    hits: int = 0
 
 
 @dataclass
@@ -40,47 +30,48 @@ class ScenarioRun:
     items: ItemAudit
 
 
-class ScenarioCheck(NamedTuple):
-    """One expectation, and what was observed."""
-
-    passed: bool
-    expected: str
-    observed: str
-
-
 def checks_of(run: ScenarioRun) -> Iterator[ScenarioCheck]:
     """A run that tests nothing fails: the program must meet every fault, and make the requests that are checked."""
     expect = run.scenario.expect
     ending = "ran until the end" if run.exit_code is None else how_it_ended(run.exit_code)
-    yield ScenarioCheck(not run.exit_code, "the program does not fail", f"it {ending}")
-    missed = [
-        f"no request matched {each.fault}" for each in run.faults if each.fault.kind in REQUEST_KINDS and not each.hits
-    ]
-    missed += [f"it ended before {each.fault}" for each in run.scenario.timeline[len(run.faults) :]]
-    yield ScenarioCheck(
-        not missed, "the program meets every fault", missed[0] if missed else counted(len(run.faults), "fault")
-    )
+    yield ScenarioCheck("program", not run.exit_code, "the program does not fail", f"it {ending}")
+    yield faults_met("program", run.scenario, run.faults)
     calls = [call for call in run.calls if call[0].began <= run.ended]
     for access, limit in (("write", expect.write_pause_under), ("read", expect.read_pause_under)):
         if limit is not None:
             waits = [call[-1].ended - call[0].began for call in calls if call[0].access == access]
             observed = f"the longest of {len(waits)} took {max(waits):.2f} s" if waits else f"it made no {access}s"
-            yield ScenarioCheck(max(waits, default=limit) < limit, f"{access}s pause under {limit:g} s", observed)
+            yield ScenarioCheck(
+                f"{access}_pause", max(waits, default=limit) < limit, f"{access}s pause under {limit:g} s", observed
+            )
     if expect.abandoned_max is not None:
         abandoned = [call[0].operation for call in calls if call[-1].failed]
         observed = f"{len(abandoned)} of {len(calls)}" + (f", first a {abandoned[0]}" if abandoned else "")
         expected = f"at most {counted(expect.abandoned_max, 'call')} abandoned"
-        yield ScenarioCheck(len(abandoned) <= expect.abandoned_max, expected, observed)
+        yield ScenarioCheck("abandoned", len(abandoned) <= expect.abandoned_max, expected, observed)
     if expect.nothing_lost:
-        yield _item_check("nothing acknowledged is lost", run.items.lost, run.items)
+        yield _item_check("lost_writes", "nothing acknowledged is lost", run.items.lost, run.items)
     if expect.nothing_applied_twice:
-        yield _item_check("nothing is applied twice", run.items.repeated, run.items)
+        yield _item_check("doubled_writes", "nothing is applied twice", run.items.repeated, run.items)
 
 
-def _item_check(expected: str, wrong: list[str], items: ItemAudit) -> ScenarioCheck:
+def faults_met(client: str, scenario: Scenario, spans: list[FaultSpan]) -> ScenarioCheck:
+    """Whether each fault of the timeline was set, lasted as long as it should, and found a request if it needs one."""
+    missed = [f"{each.label}: {each.problem}" for each in spans if each.problem]
+    missed += [f"no request matched {each.label}" for each in spans if each.hits == 0]
+    missed += [f"it ended before {each.fault}" for each in scenario.timeline[len(spans) :]]
+    observed = missed[0] if missed else counted(len(spans), "fault")
+    return ScenarioCheck("faults", not missed, f"the {client} meets every fault", observed)
+
+
+def _item_check(name: str, expected: str, wrong: list[str], items: ItemAudit) -> ScenarioCheck:
     observed = f"{counted(items.checked, 'item')} checked"
     if wrong:
         observed += f", {len(wrong)} wrong, first {wrong[0]}"
     if items.unchecked:
         observed += f"; {counted(items.unchecked, 'write')} could not be checked"
-    return ScenarioCheck(items.checked > 0 and not wrong, expected, observed)
+    if items.unknown_start:
+        observed += f"; {counted(items.unknown_start, 'updated item')} may be older than the run"
+    passed = items.checked > 0 and not wrong
+    proofs = tuple("\n".join([each, *items.proofs[each]]) for each in wrong if each in items.proofs)
+    return ScenarioCheck(name, None if items.unknown_start and not wrong else passed, expected, observed, proofs)

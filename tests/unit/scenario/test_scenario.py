@@ -8,11 +8,11 @@ import pytest
 
 from trizone.cluster.faults.model import Fault
 from trizone.errors import CommandError
-from trizone.scenario.chart import chart
+from trizone.scenario.chronicle import FaultSpan
 from trizone.scenario.definition import Expectations, Scenario, TimedFault, read_scenario, shipped
 from trizone.scenario.durability import TableContent, audit
 from trizone.scenario.history import calls_of, seen
-from trizone.scenario.verdicts import FaultSpan, ScenarioRun, checks_of
+from trizone.scenario.verdicts import ScenarioRun, checks_of
 
 KEY = {"id": {"S": "a"}}
 OK, LOST, THROTTLED, REFUSED = (
@@ -101,7 +101,9 @@ def test_a_run_that_tests_nothing_fails():
         "it ended with exit code 3",
         "it ended before throttle",
     ]
-    assert failures([], [TimedFault(1, fault)], [FaultSpan(fault, 1, 2)]) == ["no request matched throttle"]
+    assert failures([], [TimedFault(1, fault)], [FaultSpan("throttle", 1, 2, hits=0)]) == [
+        "no request matched throttle"
+    ]
 
 
 @pytest.mark.parametrize(
@@ -126,8 +128,26 @@ def test_the_shipped_and_documented_scenarios_are_valid(tmp_path):
     assert [bool(read_scenario(name).timeline) for name in (*shipped(), str(tmp_path / "s.toml"))] == [True] * 7
 
 
-def test_the_chart_leaves_out_a_call_that_began_after_the_run():
-    def drawn(calls):
-        return chart(ScenarioRun(read_scenario("throttling"), 0, 1, None, [], [], calls, audit([], {})))
+@pytest.mark.parametrize(
+    ("steps", "result"), [([(ADD, OK)], "undecided"), ([(put(6), OK), (ADD, OK)], "passed"), ([(put(1), OK)], "failed")]
+)
+def test_an_item_that_may_be_older_than_the_run_is_judged_only_after_a_put(steps, result):
+    items = audit(calls(steps), {"t": TableContent(["id"], [item(7)], began_empty=False)})
+    scenario = Scenario("", "", 10, {}, [], Expectations(nothing_lost=True))
+    *_, check = checks_of(ScenarioRun(scenario, 0, 10, 0, [], [], [], items))
+    assert (check.result, any("0.500000 Put" in each for each in check.proofs)) == (result, result == "failed")
 
-    assert drawn([[seen(5, 6, "ListTables", b"{}", None)]]) == drawn([])
+
+def test_only_created_and_written_tables_count_as_the_programs():
+    requests = [
+        ("CreateTable", {"TableName": "new"}),
+        ("GetItem", {"TableName": "read", "Key": KEY}),
+        ("TransactWriteItems", {"TransactItems": [{"Update": ADD[1]}, {"ConditionCheck": {"TableName": "read"}}]}),
+        ("ExecuteStatement", {"Statement": "DELETE FROM other WHERE id='a'"}),
+    ]
+    assert [call[0].changed_tables for call in calls((each, OK) for each in requests)] == [
+        {"new"},
+        set(),
+        {"t"},
+        {"other"},
+    ]

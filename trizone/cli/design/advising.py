@@ -85,7 +85,7 @@ def advise_on_cluster(routers: Sequence[RouterClient], seconds: float | None, op
 def advise_on_command(command: Sequence[str], options: AdviceOptions) -> int:
     """Run a command against a temporary cluster. Return its exit code or, if that is 0, the report's."""
     from trizone.in_process import Cluster
-    from trizone.scenario.runner import running_program
+    from trizone.scenario.program import running_program
 
     observation = Observation()
     with _Interruption() as stop, Cluster() as cluster, ExitStack() as stack:

@@ -19,7 +19,7 @@ def advice_after(error: BaseException | None, arguments: argparse.Namespace) -> 
     """Return `other_cluster` if the error, or one that it replaced, says that the command's cluster is missing."""
     if error is None or "endpoint" not in arguments:
         return ""
-    named = arguments.url or arguments.endpoint
+    named = getattr(arguments, "url", None) or arguments.endpoint
     port = named.port if named else arguments.port
     if isinstance(error, NoClusterError) or (port and isinstance(error, NoRouterError)):
         return other_cluster(port)

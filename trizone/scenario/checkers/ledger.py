@@ -32,13 +32,20 @@ class Ledger:
         """How many items have an acknowledged value, and how many adds were acknowledged."""
         return len(self.acknowledged) + self.added.total()
 
+    def allowed(self, key: str) -> set[int | None]:
+        """The values that an item may have. None: it may be missing."""
+        acknowledged = self.acknowledged.get(key)
+        return {acknowledged, self.uncertain.get(key, acknowledged)}
+
+    def bounds(self, name: str) -> tuple[int, int]:
+        """The least and the most that a counter may be."""
+        return self.added[name], self.added[name] + self.perhaps_added[name]
+
     def faults_of_items(self, found: Mapping[str, int]) -> list[str]:
         """What is wrong with the items that a whole scan found: lost, old and invented ones. Empty: all is well."""
         faults = []
         for key in sorted(self.acknowledged.keys() | self.uncertain.keys() | found.keys()):
-            allowed: set[int | None] = {self.acknowledged.get(key)}  # None: it may be missing
-            if key in self.uncertain:
-                allowed.add(self.uncertain[key])
+            allowed = self.allowed(key)
             if found.get(key) not in allowed:
                 faults.append(f"{key} is {found.get(key)} and not one of {sorted(allowed, key=str)}")
         return faults
@@ -50,8 +57,7 @@ class Ledger:
         """
         faults = []
         for name in sorted(self.added.keys() | self.perhaps_added.keys() | found.keys()):
-            low = self.added[name]
-            high = low + self.perhaps_added[name]
+            low, high = self.bounds(name)
             if not low <= found.get(name, 0) <= high:
                 faults.append(f"{name} is {found.get(name, 0)} and not between {low} and {high}")
         return faults

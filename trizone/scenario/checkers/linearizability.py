@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from trizone.scenario.checkers.history import FOREVER, UNKNOWN, ItemOperation, Value
 from trizone.scenario.checkers.search import STEPS_MAX, OrderSearch, Undecided
 
-__all__ = ["Stuck", "Undecided", "after", "check_item"]
+__all__ = ["Stuck", "Undecided", "after", "check_item", "without_open_puts"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +51,19 @@ def check_item(operations: Sequence[ItemOperation], initial: Value = None, steps
     """None if the history is linearizable. Raises Undecided after `steps_max` steps."""
     search = _Search(operations, initial)
     return None if search.possible(steps_max) else Stuck(*search.best())
+
+
+def without_open_puts(operations: Sequence[ItemOperation]) -> Iterator[ItemOperation]:
+    """An equivalent history in which every put has an end, for one of only gets and of puts with unique values.
+
+    A put of unknown outcome that nobody read may as well never have happened, and one that was read happened before
+    the first such read returned. This spares the search the subsets of an outage's many unknown puts.
+    """
+    for each in operations:
+        if each.returned < FOREVER:
+            yield each
+        elif seen := [read.returned for read in operations if read.found == each.value]:
+            yield replace(each, returned=max(each.invoked, min(seen)))
 
 
 class _Search(OrderSearch[ItemOperation, Value]):

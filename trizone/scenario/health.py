@@ -1,0 +1,94 @@
+"""Tells from a cluster's status whether it is whole, and what has changed. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from trizone.client.status_model import Status, health_of
+from trizone.cluster.replica_problems import ReplicaProblem
+from trizone.local.terminal import counted
+from trizone.scenario.chronicle import RunEvent
+
+_REPAIRS: dict[str, str] = {
+    ReplicaProblem.EMPTY: "fetches snapshots",
+    ReplicaProblem.REPAIRING: "rebuilds damaged replicas",
+    ReplicaProblem.REPLAYING: "applies its log",
+}
+
+
+def ailment_of(status: Status) -> str:
+    """Why the cluster is not whole, or nothing."""
+    if silent := _silent(status):
+        return f"{min(silent)} does not answer"
+    if not status.has_catalog or not any(each.role == "leader" for each in status.auto_admins):
+        return "auto-admin has no leader"
+    if status.problems:
+        return f"{status.problems[0].node} reports {status.problems[0].state}"
+    for each in status.partitions:
+        if (health := health_of(each, status)) != "ok":
+            return f"partition {each.partition} has the state {health}"
+    return ""
+
+
+def laggard_in(status: Status, earlier: Status) -> str:
+    """Which replica still lacks what its partition had applied `earlier`, or nothing."""
+    applied = {each.partition: max(replica.applied or 0 for replica in each.replicas) for each in earlier.partitions}
+    for each in status.partitions:
+        for replica in each.replicas:
+            if (replica.position or 0) < applied.get(each.partition, 0):
+                return f"{replica.node} is behind in partition {each.partition}"
+    return ""
+
+
+def _silent(status: Status) -> set[str]:
+    return {each.name for each in status.processes if each.address in status.silent}
+
+
+class StatusChanges:
+    """Turns a series of statuses into events. A process is down once two in a row miss it: a busy one may miss one."""
+
+    def __init__(self) -> None:
+        self._leaders: dict[int, tuple[int, str]] = {}
+        self._silent_since: dict[str, float] = {}
+        self._down: set[str] = set()
+        self._repairs: set[str] = set()
+        self._is_ailing = False
+
+    def events(self, status: Status, at: float) -> list[RunEvent]:
+        """What is new in this status."""
+        events = [*self._processes(status, at), *self._elections(status, at), *self._rebuilds(status, at)]
+        if self._down or self._repairs:
+            self._is_ailing = True
+        elif self._is_ailing and not ailment_of(status):
+            self._is_ailing = False
+            events.append(RunEvent(at, "recovery", "The cluster is whole again."))
+        return events
+
+    def _processes(self, status: Status, at: float) -> Iterator[RunEvent]:
+        silent = _silent(status)
+        down = silent & self._silent_since.keys()
+        for name in sorted(down - self._down):
+            yield RunEvent(self._silent_since[name], "down", f"{name} does not answer.")
+        for name in sorted(self._down - down):
+            yield RunEvent(at, "note", f"{name} answers again.")
+        self._down, self._silent_since = down, dict.fromkeys(silent, at)
+
+    def _elections(self, status: Status, at: float) -> Iterator[RunEvent]:
+        gained: Counter[str] = Counter()
+        for each in status.partitions:
+            epoch, leader = self._leaders.get(each.partition, (-1, each.leader))
+            if each.leader and each.epoch > epoch:
+                self._leaders[each.partition] = each.epoch, each.leader
+                if each.leader != leader:
+                    gained[each.leader] += 1
+        for name, count in sorted(gained.items()):
+            yield RunEvent(at, "leader", f"{name} becomes the leader of {counted(count, 'partition')}.")
+
+    def _rebuilds(self, status: Status, at: float) -> Iterator[RunEvent]:
+        problems = (each for each in status.problems if each.state in _REPAIRS)
+        repairs = {f"{each.node} {_REPAIRS[each.state]}." for each in problems}
+        if any(each.state == "rebuilding" for each in status.partitions):
+            repairs.add("Replicas are being rebuilt.")
+        yield from (RunEvent(at, "rebuild", text) for text in sorted(repairs - self._repairs))
+        self._repairs = repairs

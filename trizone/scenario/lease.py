@@ -1,0 +1,60 @@
+"""A run's lease at the fault controller. It ends the faults of a killed run, and tells other runs that this lives."""
+
+from __future__ import annotations
+
+import secrets
+from contextlib import suppress
+from typing import Self
+
+import msgspec
+
+from trizone.client.router_client import COMMAND_TIMEOUT_S, RouterClient
+from trizone.cluster.faults.model import LEASE_S, LEASES_PATH, Fault, FaultStatus
+from trizone.errors import ClientError, CommandError, RefusedError
+from trizone.scenario.threads import RepeatingThread
+
+RENEWAL_INTERVAL_S = 0.5
+
+
+class FaultLease:
+    """It is renewed while its `with` block runs, and its faults end with the block. Methods raise ClientError."""
+
+    def __init__(self, router: RouterClient) -> None:
+        self.name = secrets.token_hex(6)
+        self._router = router
+        self._path = f"{LEASES_PATH}/{self.name}"
+
+    def __enter__(self) -> Self:
+        self._router.faults("GET")  # its refusals say how to allow faults, or to sign as an admin
+        try:
+            self.renew()
+        except RefusedError as error:
+            raise CommandError(f"The cluster grants no lease, which needs version 0.5.0. It says: {error}") from None
+        self._renewing = RepeatingThread(self._try_to_renew, RENEWAL_INTERVAL_S)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._renewing.stop()
+        with suppress(ClientError):  # they end with the lease anyway
+            self.clear()
+
+    def renew(self) -> list[FaultStatus]:
+        """Return its faults. Those are missing that ended because the lease or auto-admin did."""
+        return self._router.ask(list[FaultStatus], "PUT", self._path, timeout_s=LEASE_S / 2)
+
+    def add(self, fault: Fault) -> FaultStatus:
+        """Set a fault."""
+        body = msgspec.json.encode(fault)
+        return self._router.ask(list[FaultStatus], "PUT", f"{self._path}/faults", body, COMMAND_TIMEOUT_S)[0]
+
+    def clear(self) -> list[FaultStatus]:
+        """End its faults and no others, and return them as `renew` does."""
+        return self._router.ask(list[FaultStatus], "DELETE", f"{self._path}/faults", timeout_s=COMMAND_TIMEOUT_S)
+
+    def living(self) -> list[str]:
+        """The names of all leases of the cluster."""
+        return self._router.ask(list[str], "GET", LEASES_PATH)
+
+    def _try_to_renew(self) -> None:
+        with suppress(ClientError):
+            self.renew()

@@ -1,0 +1,212 @@
+"""Runs the user's program through a timeline, behind the recording proxy, and judges what it saw."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import threading
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+
+from trizone.client.dynamo_client import UNSIGNED
+from trizone.client.router_client import RouterClient
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.values import Item, load
+from trizone.errors import CommandError, explaining_os_errors
+from trizone.launcher.supervisor import how_it_ended
+from trizone.local.aws_environment import dummy_environment
+from trizone.router.apis.dynamodb import DYNAMODB
+from trizone.scenario.chronicle import Chronicle
+from trizone.scenario.definition import Scenario
+from trizone.scenario.durability import ItemAudit, TableContent, audit, written_items
+from trizone.scenario.experiment import Experiment
+from trizone.scenario.history import CallAttempt, SeenRequest, calls_of, seen
+from trizone.scenario.preflight import check_faults
+from trizone.scenario.proxy import RecordingProxy
+from trizone.scenario.timeline import FaultTimeline
+from trizone.scenario.verdicts import ScenarioRun, checks_of
+
+POLL_S = 0.02
+FIRST_REQUEST_S = 120.0
+GRACE_S = 5.0
+"""After the timeline, the time for open calls to finish, and then for the program to exit."""
+RECORDED_BYTES_MAX = 128 << 20
+BATCH_KEYS_MAX = 100
+_KEPT = ("AWS_MAX_ATTEMPTS", "AWS_RETRY_MODE")
+
+
+def run_program(
+    experiment: Experiment,
+    scenario: Scenario,
+    command: Sequence[str],
+    port: int,
+    *,
+    is_shared: bool,
+    dynamodb_only: bool,
+) -> None:
+    """Run `command`, which reaches the cluster at `port`, and add the checks. Raises CommandError and ClientError."""
+    router, chronicle, gate = experiment.router, experiment.chronicle, _RequestGate()
+    timeline = FaultTimeline(scenario, experiment, lambda: sorted(gate.tables), is_shared=is_shared)
+    variables = _credentials_for(router) if is_shared else {}
+    with ExitStack() as stack:
+        with explaining_os_errors(f"Port {port} cannot be used"):
+            proxy = stack.enter_context(RecordingProxy(str(router.endpoint), port, gate.before_request))
+        threading.Thread(target=proxy.serve_forever, args=(POLL_S,), daemon=True).start()
+        stack.callback(proxy.shutdown)
+        stack.callback(gate.opened.set)
+
+        def goes_on() -> bool:
+            gate.opened.set()
+            if proxy.recorded_bytes > RECORDED_BYTES_MAX:
+                raise CommandError(f"The program sent over {RECORDED_BYTES_MAX >> 20} MiB; shorten the scenario.")
+            return program.poll() is None
+
+        region = experiment.status.region
+        with running_program(command, proxy.endpoint, region, variables, dynamodb_only=dynamodb_only) as program:
+            gate.await_first_request(program, proxy.endpoint)
+            if is_shared:
+                check_faults(scenario, experiment, sorted(gate.tables), more_may_come=True)
+            experiment.begin(lambda: f"Requests: {len(proxy.requests)}.")
+            timeline.follow(goes_on)
+            _await_open_calls(program, proxy, timeline.ended)
+            exit_code, stopped = program.poll(), time.monotonic()
+        if is_shared:
+            experiment.check_recovery()
+        experiment.end()
+        audits = scenario.expect.nothing_lost or scenario.expect.nothing_applied_twice
+        tables = dict(_tables(router, calls_of(proxy.history()), is_shared=is_shared)) if audits else {}
+        requests = proxy.history()  # after the reads, so that it has every write that they saw
+    calls = calls_of(requests)
+    items = audit(calls, tables, chronicle.began) if audits else ItemAudit()
+    if exit_code is None:  # the stop has broken the last requests
+        requests = [each for each in requests if each.ended <= stopped]
+    _count_traffic(chronicle, requests, calls)
+    run = ScenarioRun(scenario, chronicle.began, timeline.ended, exit_code, timeline.spans, requests, calls, items)
+    experiment.checks += checks_of(run)
+
+
+def _credentials_for(router: RouterClient) -> dict[str, str]:
+    """The user's key, but only if the cluster checks signatures: it is then the cluster's, and none of AWS."""
+    with closing(RouterClient(router.endpoint, {"AWS_ACCESS_KEY_ID": ""})) as unsigned:
+        try:
+            unsigned.call("ListTables", Limit=1)
+        except ApiError as error:
+            if error.type not in UNSIGNED:
+                raise
+            names = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
+            return {name: os.environ[name] for name in names if name in os.environ}
+    return {"AWS_ACCESS_KEY_ID": os.environ.get("AWS_ACCESS_KEY_ID") or "any"}  # with --isolate, it chooses the tables
+
+
+def _count_traffic(chronicle: Chronicle, requests: list[SeenRequest], calls: list[list[CallAttempt]]) -> None:
+    for each in requests:
+        chronicle.traffic.count_request(each.ended - chronicle.began, each.error, is_retry=each.retry)
+    for call in calls:
+        if call[0].began >= chronicle.began:
+            chronicle.traffic.count_call(call[0].began - chronicle.began, call[-1].ended - call[0].began)
+
+
+class _RequestGate:
+    """Holds the program's first request for items until the faults at 0 are set, and notes the tables it changes."""
+
+    def __init__(self) -> None:
+        self.tables: set[str] = set()
+        self.opened = threading.Event()
+        self._requested = threading.Event()
+
+    def before_request(self, operation: str, body: bytes) -> None:
+        with suppress(ApiError, LookupError, TypeError, AttributeError):  # the cluster will refuse a malformed one
+            for attempt in seen(0, 0, operation, body, None).attempts:
+                self.tables |= attempt.changed_tables
+        if operation in DYNAMODB.specs and DYNAMODB.specs[operation].members:
+            self._requested.set()
+            self.opened.wait()
+
+    def await_first_request(self, program: subprocess.Popen[bytes], endpoint: str) -> None:
+        deadline = time.monotonic() + FIRST_REQUEST_S
+        while not self._requested.wait(POLL_S):
+            if (code := program.poll()) is not None or time.monotonic() > deadline:
+                what = f"ran for {FIRST_REQUEST_S:g} s" if code is None else how_it_ended(code)
+                raise CommandError(
+                    f"The program {what} and read or wrote no item at {endpoint}. It must create its tables, and take "
+                    "its endpoint from AWS_ENDPOINT_URL or use the one that --port sets.",
+                    code=1,
+                )
+
+
+def _await_open_calls(program: subprocess.Popen[bytes], proxy: RecordingProxy, began_before: float) -> None:
+    deadline = time.monotonic() + GRACE_S
+    while program.poll() is None and time.monotonic() < deadline:
+        if not any(call[-1].failed and call[0].began <= began_before for call in calls_of(proxy.history())):
+            return
+        time.sleep(10 * POLL_S)
+
+
+@contextmanager
+def running_program(
+    command: Sequence[str],
+    endpoint: str,
+    region: str,
+    variables: Mapping[str, str] = {},
+    stdout: int | None = None,
+    *,
+    dynamodb_only: bool = False,
+) -> Iterator[subprocess.Popen[bytes]]:
+    """The program, without the user's AWS variables: if it ignores the endpoint, they cannot give it access to AWS."""
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_") or name in _KEPT}
+    environment |= {f"AWS_ENDPOINT_URL{service}": endpoint for service in ("", "_DYNAMODB", "_DYNAMODB_STREAMS")}
+    environment |= {"AWS_REGION": region, "AWS_DEFAULT_REGION": region, "AWS_EC2_METADATA_DISABLED": "true"}
+    environment |= {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", **variables}
+    if dynamodb_only:
+        environment = dummy_environment(os.environ, endpoint, region) | dict(variables)
+    with explaining_os_errors(f"{command[0]} cannot be started"):
+        program = subprocess.Popen(
+            command, env=environment, stdin=subprocess.DEVNULL, stdout=stdout, start_new_session=True
+        )
+    try:
+        yield program
+    finally:
+        for number in (signal.SIGTERM, signal.SIGKILL):  # the whole group, for a program that a shell started
+            with suppress(ProcessLookupError, PermissionError, subprocess.TimeoutExpired):  # macOS refuses zombies
+                os.killpg(program.pid, number)
+                program.wait(GRACE_S)
+
+
+def _tables(
+    router: RouterClient, calls: list[list[CallAttempt]], *, is_shared: bool
+) -> Iterator[tuple[str, TableContent]]:
+    """The items that the program wrote, in the tables without a time to live. It reads no others."""
+    creations = (call[-1] for call in calls if call[-1].operation == "CreateTable" and call[-1].outcome == "done")
+    created = {name for each in creations for name in each.changed_tables}
+    for name, written in written_items(calls).items():
+        try:
+            expiry = router.call("DescribeTimeToLive", TableName=name)["TimeToLiveDescription"]
+            if expiry["TimeToLiveStatus"] == "DISABLED":
+                schema = router.call("DescribeTable", TableName=name)["Table"]["KeySchema"]
+                table = TableContent([each["AttributeName"] for each in schema], [], name in created or not is_shared)
+                table.items.extend(_read(router, name, _keys_of(table, written)))
+                yield name, table
+        except ApiError as error:
+            if error.type != "ResourceNotFoundException":  # the table is being created or deleted
+                raise CommandError(
+                    f"The items cannot be checked: reading {name} failed with {error.type}.", code=1
+                ) from None
+
+
+def _keys_of(table: TableContent, written: list[Item]) -> list[Item]:
+    keys = set()
+    for item in written:
+        with suppress(KeyError, ApiError):  # an invalid write whose error the client never saw
+            keys.add(table.key_of(item))
+    return [load(key) for key in keys]
+
+
+def _read(router: RouterClient, table: str, keys: list[Item]) -> Iterator[Item]:
+    for start in range(0, len(keys), BATCH_KEYS_MAX):
+        left = {table: {"Keys": keys[start : start + BATCH_KEYS_MAX], "ConsistentRead": True}}
+        while left:
+            response = router.call("BatchGetItem", RequestItems=left)
+            yield from response["Responses"].get(table, ())
+            left = response.get("UnprocessedKeys", {})

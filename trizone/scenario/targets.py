@@ -1,0 +1,38 @@
+"""Which tables and zones a scenario's faults apply to. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from trizone.client.status_model import Status
+from trizone.cluster.faults.model import KINDS, STOP_KINDS, Fault
+from trizone.scenario.definition import WORKLOAD
+
+STRIKES = frozenset({*STOP_KINDS, "restart", "cut-zone", "disk-full"})
+"""The kinds that take replicas out of service."""
+
+
+def is_for_workload(fault: Fault, *, is_shared: bool) -> bool:
+    """Whether the fault applies to the workload's tables. On a shared cluster, none applies to all tables."""
+    is_for_all = fault.table is None and "table" in KINDS[fault.kind].options and fault.kind not in STOP_KINDS
+    return fault.table == WORKLOAD or (is_shared and is_for_all)
+
+
+def for_tables(fault: Fault, tables: Sequence[str], status: Status) -> list[Fault]:
+    """A copy of the fault for each of the tables that it fits, but only one if it stops a leader."""
+    if fault.index or fault.kind == "stale-index":
+        indexes = (each.table.partition("/") for each in status.partitions)
+        fitting = {table for table, _, index in indexes if index and fault.index in (None, index)}
+    else:
+        fitting = {each.name for each in status.tables}
+    copies = [replace(fault, table=table) for table in tables if table in fitting]
+    return copies[:1] if fault.kind in STOP_KINDS else copies
+
+
+def in_one_zone(first: Fault, second: Fault, status: Status) -> bool:
+    """Whether two strikes certainly hit the same zone and no other. A table's leader may be anywhere."""
+    zones = {each.name: each.zone for each in status.processes}
+    one, other = (fault.zone or zones.get(fault.node or "") for fault in (first, second))
+    return one is not None and one == other

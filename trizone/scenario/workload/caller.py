@@ -1,0 +1,120 @@
+"""Makes the workload's calls, shows their every attempt, and measures them."""
+
+from __future__ import annotations
+
+import math
+import threading
+import uuid
+from collections.abc import Callable, Iterator
+from itertools import count
+from random import Random
+from typing import Any, NamedTuple
+
+import orjson
+
+from trizone.client.dynamo_client import DynamoClient
+from trizone.cluster.security.sigv4 import SERVICE
+from trizone.dynamo.backoff import Backoff
+from trizone.dynamo.errors import ApiError
+from trizone.scenario.checkers.history import FOREVER, ItemOperation, Kind
+from trizone.scenario.checks import ScenarioCheck
+from trizone.scenario.chronicle import Chronicle
+
+CALL_TIMEOUT_S = 60.0
+FIRST_DELAY_S, DELAY_MAX_S = 0.02, 0.25
+"""Shorter than an SDK's, so that a pause is the cluster's and not the client's."""
+_WRITES = ("PutItem", "UpdateItem", "TransactWriteItems")
+
+
+class WorkloadAttempt(NamedTuple):
+    """One request. `done` is False if it was refused, and None if it may take effect at any time or never."""
+
+    began: float
+    ended: float
+    done: bool | None
+    response: dict[str, Any]
+    error: str = ""
+
+    def operation(self, client: str, kind: Kind, key: str, value: int | None = None) -> ItemOperation:
+        """The attempt as the checkers want it."""
+        returned = FOREVER if self.done is None else self.ended
+        return ItemOperation(client, key, kind, self.began, value, returned=returned, done=self.done)
+
+    def __str__(self) -> str:
+        return f"{self.began:.6f} {self.ended:.6f} {self.error or 'done'}"
+
+
+class _Pause(NamedTuple):
+    seconds: float
+    proof: str
+
+
+class WorkloadCaller(DynamoClient):
+    """It serves all threads. No attempt is repeated after `deadline`, a time of the run."""
+
+    def __init__(self, router: DynamoClient, chronicle: Chronicle) -> None:
+        super().__init__(router.endpoint, router.variables)
+        self.deadline = math.inf
+        self.calls = self.abandoned = 0
+        self._chronicle = chronicle
+        self._longest: dict[str, _Pause] = {}
+        self._client = threading.local()
+        self._jitter = Random()
+        self._lock = threading.Lock()
+
+    def attempts(self, operation: str, request: Callable[[], dict[str, Any]]) -> Iterator[WorkloadAttempt]:
+        """Send what `request` returns each time, until an attempt succeeds or the call is abandoned."""
+        backoff, made = Backoff(FIRST_DELAY_S, DELAY_MAX_S, self._jitter), []
+        for number in count(1):
+            attempt = self._attempt(operation, request(), number)
+            made.append(attempt)
+            yield attempt
+            if attempt.done or attempt.ended > min(self.deadline, made[0].began + CALL_TIMEOUT_S):
+                break
+            self.pause(backoff.next())
+        self._count_call(operation, made)
+
+    def read(self, operation: str, **request: Any) -> WorkloadAttempt:
+        """Return the last attempt of a call whose failures have no effect."""
+        return list(self.attempts(operation, lambda: request))[-1]
+
+    def pause_check(self, access: str, limit_s: float) -> ScenarioCheck:
+        """Whether no client waited so long for a "read" or a "write" to succeed."""
+        name, expected = f"{access}_pause", f"{access}s pause under {limit_s:g} s"
+        if (longest := self._longest.get(access)) is None:
+            return ScenarioCheck(name, None, expected, f"it made no {access}s")
+        passed, observed = longest.seconds < limit_s, f"the longest pause was {longest.seconds:.2f} s"
+        return ScenarioCheck(name, passed, expected, observed, () if passed else (longest.proof,))
+
+    def _attempt(self, operation: str, request: dict[str, Any], number: int) -> WorkloadAttempt:
+        headers = {
+            "content-type": "application/x-amz-json-1.0",
+            "x-amz-target": f"DynamoDB_20120810.{operation}",
+            "amz-sdk-invocation-id": str(uuid.uuid4()),
+            "amz-sdk-request": f"attempt={number}",
+        }
+        began, counted_error = self._chronicle.now(), ""
+        try:
+            response = orjson.loads(self._try(SERVICE, "POST", "/", headers, orjson.dumps(request)))
+            attempt = WorkloadAttempt(began, self._chronicle.now(), True, response)
+        except ApiError as error:
+            is_refusal = error.status == 400 and error.type != "TransactionInProgressException"
+            attempt = WorkloadAttempt(began, self._chronicle.now(), False if is_refusal else None, {}, error.type)
+            # Reads of all accounts are meant to collide with transfers.
+            if (operation, error.type) != ("TransactGetItems", "TransactionCanceledException"):
+                counted_error = error.type
+        self._chronicle.traffic.count_request(attempt.ended, counted_error, is_retry=number > 1)
+        return attempt
+
+    def _count_call(self, operation: str, made: list[WorkloadAttempt]) -> None:
+        first, last = made[0], made[-1]
+        self._chronicle.traffic.count_call(first.began, last.ended - first.began)
+        since = getattr(self._client, "failing_since", None) or first.began  # a pause outlasts an abandoned call
+        self._client.failing_since = None if last.done else since
+        access, seconds = "write" if operation in _WRITES else "read", last.ended - since
+        with self._lock:
+            self.calls += 1
+            self.abandoned += not last.done
+            if access not in self._longest or seconds > self._longest[access].seconds:
+                summary = f"{operation} waited from {since:.2f} s to {last.ended:.2f} s; its first and last attempts:"
+                self._longest[access] = _Pause(seconds, "\n".join([summary, *map(str, made[:5] + made[5:][-5:])]))

@@ -1,0 +1,84 @@
+"""The clients that move money between accounts and read them all, to see whether transactions are whole."""
+
+from __future__ import annotations
+
+import uuid
+from collections import deque
+from collections.abc import Iterable
+from random import Random
+from typing import Any
+
+from trizone.client.dynamo_client import DynamoClient
+from trizone.scenario.checkers.bank import OPENING, Bank, BankTransfer, balance_of, wrong_books
+from trizone.scenario.checks import CheckEvidence
+from trizone.scenario.workload.caller import WorkloadCaller
+from trizone.scenario.workload.tables import WorkloadTables, key_of
+
+TRANSFERS_MAX = 40_000
+"""More than the longest scenario makes."""
+SHOWN_ATTEMPTS = 8
+
+
+class BankClients:
+    """One thread may `transfer`, and another `look`. Each transfer leaves a receipt in the other table."""
+
+    def __init__(self, caller: WorkloadCaller, tables: WorkloadTables, evidence: CheckEvidence) -> None:
+        self._caller, self._tables, self._evidence = caller, tables, evidence
+        self._bank = Bank()
+        self._gets = [_get(tables.accounts, f"account-{number}") for number in range(self._bank.accounts)]
+        self._latest: deque[str] = deque(maxlen=SHOWN_ATTEMPTS)
+        self._random = Random()
+
+    def transfer(self) -> None:
+        """Move an amount. All attempts have one token, so it must be applied at most once."""
+        if (number := len(self._bank.transfers)) >= TRANSFERS_MAX:
+            return
+        source, target = self._random.sample(range(self._bank.accounts), 2)
+        amount = self._random.randint(1, 9)
+        transfer = BankTransfer(f"receipt-{number}", source, target, amount, inner=False, done=False)
+        self._bank.transfers.append(transfer)
+        receipt = {"Put": {"TableName": self._tables.items, "Item": key_of(transfer.number)}}
+        actions = [self._move(source, -amount), self._move(target, amount), receipt]
+        request = {"TransactItems": actions, "ClientRequestToken": str(uuid.uuid4())}
+        for attempt in self._caller.attempts("TransactWriteItems", lambda: request):
+            self._latest.append(f"{attempt}: move {amount} from account {source} to {target}, with {transfer.number}")
+            if attempt.done is not False:
+                transfer.done = attempt.done
+        if transfer.done:
+            self._evidence.count()
+
+    def look(self) -> None:
+        """Read all accounts in one transaction: their sum never changes."""
+        attempt = self._caller.read("TransactGetItems", TransactItems=self._gets)
+        if attempt.done:
+            balances = [balance_of(each.get("Item", {})) for each in attempt.response["Responses"]]
+            if sum(balances) != (total := len(balances) * OPENING):
+                summary = f"the accounts held {sum(balances)} in all, not {total}"
+                self._evidence.violate(summary, *self._latest.copy(), f"{attempt}: read the accounts as {balances}")
+
+    def settled_accounts(self, reader: DynamoClient) -> list[dict[str, Any]]:
+        """Read the accounts. Raises ApiError while a transfer holds one of them, or its receipt."""
+        responses = reader.call("TransactGetItems", TransactItems=self._gets)["Responses"]
+        for transfer in self._bank.transfers:
+            if transfer.done is None:
+                reader.call("TransactGetItems", TransactItems=[_get(self._tables.items, transfer.number)])
+        return [each["Item"] for each in responses if "Item" in each]
+
+    def audit(self, accounts: list[dict[str, Any]], keys: Iterable[str]) -> None:
+        """Compare the accounts at the end with the receipts among these keys, and with what the client heard."""
+        for problem in wrong_books([*accounts, *map(key_of, keys)], self._bank):
+            self._evidence.violate(problem)
+
+    def _move(self, account: int, amount: int) -> dict[str, Any]:
+        return {
+            "Update": {
+                "TableName": self._tables.accounts,
+                "Key": key_of(f"account-{account}"),
+                "UpdateExpression": "ADD n :n",
+                "ExpressionAttributeValues": {":n": {"N": str(amount)}},
+            }
+        }
+
+
+def _get(table: str, key: str) -> dict[str, Any]:
+    return {"Get": {"TableName": table, "Key": key_of(key)}}
