@@ -106,7 +106,7 @@ PURE = {
     "trizone/design": "cluster_runs load",
     "trizone/dynamo": "",
     "trizone/replication": "",
-    "trizone/scenario/checkers": "",
+    "trizone/scenario/checkers": "history",
     "trizone/templates": "cdk compose function_code functions images loading nested plugins project reading "
     "samconfig serverless variables",
 }

@@ -37,7 +37,9 @@ def define_scenario(scenario: Parser) -> None:
     run.add_argument(
         "--report", type=Path, metavar="FILE", help="write the report to this file (default: ./NAME-report.html)"
     )
-    run.add_argument("--json", type=Path, metavar="FILE", help="also write the report as JSON to this file")
+    run.add_argument(
+        "--json", type=Path, metavar="FILE", help="also write the report as JSON to this file (default: none)"
+    )
     run.add_argument(
         "--port", type=port_number, default=0, help="serve the program's endpoint at this port; 0 takes a free one"
     )

@@ -58,7 +58,10 @@ class StatusChanges:
     def events(self, status: Status, at: float) -> list[RunEvent]:
         """What is new in this status."""
         events = [*self._processes(status, at), *self._elections(status, at), *self._rebuilds(status, at)]
-        if self._down or self._repairs:
+        has_no_leader = not status.silent and any(
+            not each.leader and each.partition in self._leaders for each in status.partitions
+        )
+        if self._down or self._repairs or has_no_leader:
             self._is_ailing = True
         elif self._is_ailing and not ailment_of(status):
             self._is_ailing = False

@@ -17,9 +17,9 @@ _THIS_MACHINE = (HOST, ALL_ADDRESSES, "localhost", "::1")
 
 def advice_after(error: BaseException | None, arguments: argparse.Namespace) -> str:
     """Return `other_cluster` if the error, or one that it replaced, says that the command's cluster is missing."""
-    if error is None or "endpoint" not in arguments:
+    if error is None or "url" not in arguments:  # the advice is about the options of `add_target`
         return ""
-    named = getattr(arguments, "url", None) or arguments.endpoint
+    named = arguments.url or arguments.endpoint
     port = named.port if named else arguments.port
     if isinstance(error, NoClusterError) or (port and isinstance(error, NoRouterError)):
         return other_cluster(port)

@@ -48,10 +48,12 @@ class ItemOperation:
     def __str__(self) -> str:
         until = "..." if self.returned == FOREVER else f"{self.returned:.6f}"
         asked = f"{self.expected} -> {self.value}" if self.kind == "replace" else f"{self.value}"
+        asked = "" if self.kind in ("get", "delete") else f" {asked}"
+        found = "" if self.found is UNKNOWN else f", found {self.found}"
         outcome = {True: "done", False: "refused", None: "unknown"}[self.done]
         return (
-            f"{self.invoked:.6f} {until:>10} {self.client:9} {self.kind} {self.key} {asked}: {outcome}, "
-            f"found {self.found}{'' if self.consistent else ' (eventually consistent)'}"
+            f"{self.invoked:.6f} {until:>10} {self.client:9} {self.kind} {self.key}{asked}: {outcome}"
+            f"{found}{'' if self.consistent else ' (eventually consistent)'}"
         )
 
 

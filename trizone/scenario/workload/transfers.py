@@ -16,6 +16,8 @@ from trizone.scenario.workload.tables import WorkloadTables, key_of
 
 TRANSFERS_MAX = 40_000
 """More than the longest scenario makes."""
+COLLISIONS_MAX = 2
+"""Then transfers wait for the reader. On a slow cluster they would starve it, which is no pause of the cluster."""
 SHOWN_ATTEMPTS = 8
 
 
@@ -28,10 +30,11 @@ class BankClients:
         self._gets = [_get(tables.accounts, f"account-{number}") for number in range(self._bank.accounts)]
         self._latest: deque[str] = deque(maxlen=SHOWN_ATTEMPTS)
         self._random = Random()
+        self._collisions = 0
 
     def transfer(self) -> None:
         """Move an amount. All attempts have one token, so it must be applied at most once."""
-        if (number := len(self._bank.transfers)) >= TRANSFERS_MAX:
+        if (number := len(self._bank.transfers)) >= TRANSFERS_MAX or self._collisions >= COLLISIONS_MAX:
             return
         source, target = self._random.sample(range(self._bank.accounts), 2)
         amount = self._random.randint(1, 9)
@@ -49,7 +52,9 @@ class BankClients:
 
     def look(self) -> None:
         """Read all accounts in one transaction: their sum never changes."""
-        attempt = self._caller.read("TransactGetItems", TransactItems=self._gets)
+        for attempt in self._caller.attempts("TransactGetItems", lambda: {"TransactItems": self._gets}):
+            self._collisions += attempt.error == "TransactionCanceledException"
+        self._collisions = 0
         if attempt.done:
             balances = [balance_of(each.get("Item", {})) for each in attempt.response["Responses"]]
             if sum(balances) != (total := len(balances) * OPENING):
