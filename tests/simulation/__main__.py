@@ -10,8 +10,10 @@ import sys
 import tempfile
 import time
 import traceback
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from multiprocessing.pool import IMapIterator
 from pathlib import Path
 
 from tests.simulation.harness.seeds import for_seed
@@ -89,17 +91,23 @@ def _sweep(run: _Runner, seeds: range, options: argparse.Namespace, reached: Pat
     outcomes = []
     reached.touch()  # a pool would replace a worker that cannot start, without end
     with multiprocessing.Pool(min(options.workers, len(seeds)), _start_worker, (reached,)) as pool:
+        workers = multiprocessing.active_children()
         results = pool.imap(partial(_run_before, time.time() + options.limit, run), seeds)
         for seed in seeds:
-            try:
-                outcome = results.next(HUNG_S)
-            except multiprocessing.TimeoutError:
-                sys.exit(f"Seed {seed} hangs, or its process has died.")
-            if outcome is None:
+            if (outcome := _next_outcome(results, workers, seed)) is None:
                 break
             outcomes.append(outcome)
             print(outcome.report() if outcome.violations else outcome, flush=True)
     return outcomes
+
+
+def _next_outcome(results: IMapIterator, workers: list[multiprocessing.Process], seed: int) -> Outcome | None:
+    for _ in range(HUNG_S):
+        with suppress(multiprocessing.TimeoutError):
+            return results.next(1)
+        if not all(worker.is_alive() for worker in workers):
+            sys.exit(f"A process has died in seed {seed}, or in one of the next.")
+    sys.exit(f"Seed {seed} hangs.")
 
 
 def _start_worker(reached: Path) -> None:

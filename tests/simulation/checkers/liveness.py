@@ -50,7 +50,10 @@ async def liveness_violations(cluster: SimulatedCluster, bounds: Bounds = Bounds
     """Probe the cluster for some virtual seconds. Return the bounds that it breaks, and then its replicas' states."""
 
     def serves() -> bool:
-        return all_served(cluster) and all(router.ready for router in cluster.routers)
+        tables = topology_of(cluster).table_names()  # without auto-admin, routers poll the nodes for new ones
+        return all_served(cluster) and all(
+            member.ready and member.router.catalog.topology.table_names() == tables for member in cluster.routers
+        )
 
     await asyncio.sleep(bounds.grace_s)
     found = []

@@ -11,6 +11,7 @@ import errno
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
@@ -152,6 +153,8 @@ class NodeMember(Member):
         self.log_is_damaged = self.needs_new_disk = False
         """Whether bits of its log have flipped; and whether it could not start any more because of that."""
         self.stores_are_damaged = False
+        self.open_files = ExitStack()
+        """What the kernel would close at the end of this life."""
         self.met_quota = False
         """Whether a write of this life has failed for lack of space, although the disk has some."""
         self._settings = StorageNodeSettings(
@@ -203,6 +206,8 @@ class NodeMember(Member):
             return True
         if (self.disk.capacity is not None or self.met_quota) and isinstance(error, LogFull):
             return True  # it was to stop, and could not write what was left
+        if self.stores_are_damaged and isinstance(error, StoreError) and self.node and self.node._stopping.is_set():
+            return True  # it was to stop, and has discarded a store that it could not sync
         return self.disk_fails and isinstance(error, OSError | LogError | StoreError)
 
     def _stores(self) -> Stores:
@@ -296,6 +301,7 @@ class NodeMember(Member):
                 node.abandon()
             else:
                 node.log.close()
+        self.open_files.close()
         if power_lost:
             self.lose_power()
 

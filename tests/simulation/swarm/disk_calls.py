@@ -52,7 +52,7 @@ class DiskCalls:
             for owner, name, target, operation_of in announced:
                 method = self._announcing(getattr(owner, name), target, operation_of)
                 patches.enter_context(patch.object(owner, name, method))
-            patches.enter_context(patch("lmdb.open", partial(_FailingEnvironment, lmdb.open, self._before_lmdb)))
+            patches.enter_context(patch("lmdb.open", partial(self._open_lmdb, lmdb.open)))
             for disk in filter(None, (node.store_disk for node in self._cluster.nodes)):
                 disk.before = lambda operation, _path: self._before(STORES, operation)
             yield
@@ -69,6 +69,13 @@ class DiskCalls:
             for hook in list(self.hooks):
                 hook(DiskCall(self._machines[process.name], target, operation))
 
+    def _open_lmdb(self, open_: Callable[..., lmdb.Environment], path: str, **options: Any) -> _FailingEnvironment:
+        """An environment that outlived its process would crash on the files that a power cut leaves."""
+        self._before_lmdb("open")
+        environment = open_(path, **options)
+        self._machines[current_process().name].open_files.callback(environment.close)
+        return _FailingEnvironment(environment, self._before_lmdb)
+
     def _before_lmdb(self, operation: str) -> None:
         try:
             self._before(STORES, operation)
@@ -79,11 +86,10 @@ class DiskCalls:
 
 
 class _FailingEnvironment:
-    """A real environment. `before` precedes its opening, its commits and its syncs."""
+    """A real environment. `before` precedes its commits and its syncs."""
 
-    def __init__(self, open_: Callable[..., Any], before: Callable[[str], None], path: str, **options: Any) -> None:
-        before("open")
-        self._real, self._before = open_(path, **options), before
+    def __init__(self, real: lmdb.Environment, before: Callable[[str], None]) -> None:
+        self._real, self._before = real, before
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._real, name)
