@@ -32,9 +32,9 @@ KEYS_TRIED: Final = 2000
 class Bounds:
     """What clients must put up with."""
 
-    grace_s: float = 1.0
-    """Nothing is asked for so long, while the cluster notices its fault."""
-    recovery_s: float = 15.0
+    grace_s: float = 1.5
+    """Nothing is asked for so long: an election takes 1 s, and a disk counts as full for 1 s after a failure."""
+    recovery_s: float = 14.5
     """Then every partition must serve within so long: a roll call of 4 s, and two tries at a snapshot of 5 s each."""
     error_share: float = 0.02
     """Of one router's requests, which are not retried."""
