@@ -93,10 +93,13 @@ class LmdbRestoration:
 
     def open_empty(self) -> LmdbStore:
         """Open an empty store without installing it."""
-        self._close_file()
-        self._remove()
-        self._store = self._open_store(self._path, False)
-        return self._store
+        with self._building:
+            if self._file is None:
+                raise StoreBroken("a restored store was discarded")
+            self._close_file()
+            self._remove()
+            self._store = self._open_store(self._path, False)
+            return self._store
 
     def place(self, into: Store) -> None:
         """Replace the environment's file."""

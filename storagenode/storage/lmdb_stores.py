@@ -68,11 +68,9 @@ class LmdbStores:
         return sorted(found)
 
     def restore(self, partition: int, replica: int) -> LmdbRestoration:
-        """Start restoring a store from a copy."""
-        path = self._path(partition, replica)
-        if not self._disk.exists(path):
-            self._disk.make_directory(path)
-        return self._restoration(partition, replica, f"{path}/{RESTORED_FILE}")
+        """Start restoring a store from a copy, outside the replica's folder, which a drop may remove meanwhile."""
+        self._disk.make_directory(self._staging)
+        return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}-{RESTORED_FILE}")
 
     def stage(self, partition: int, replica: int) -> LmdbRestoration:
         """Start a store outside the replica's folder."""
@@ -101,7 +99,7 @@ class LmdbStores:
         """Delete the staged and partly restored stores that an earlier process left."""
         if self._disk.exists(self._staging):
             self._disk.remove_tree(self._staging)
-        for ids in self.existing():
+        for ids in self.existing():  # where release 0.4.0 and older restored
             if self._disk.exists(restored := f"{self._path(*ids)}/{RESTORED_FILE}"):
                 self._disk.remove(restored)
 

@@ -100,7 +100,7 @@ def test_a_growing_store_does_not_preallocate_in_the_next_file_of_its_former_nam
     second = stores.restore(1, 2)
     for name in (b"a", b"b"):
         store.write(WriteBatch(meta={name: bytes(2 << 20)}))
-    assert next(tmp_path.rglob("restored.mdb")).stat().st_size == 0
+    assert next(tmp_path.rglob("*restored.mdb")).stat().st_size == 0
     second.discard()
     store.close()
 

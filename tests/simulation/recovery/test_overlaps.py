@@ -1,0 +1,156 @@
+"""While a real thread is held within one replacement of an LMDB store, another begins, or the replica or node ends."""
+
+import asyncio
+from itertools import product
+
+import pytest
+
+from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.recovery.threads import Gate
+from tests.simulation.splits.steps import active, order
+from tests.support.tiers import tiered
+from trizone.storagenode.replicas.health import WHOLE, Damage
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
+from trizone.storagenode.upkeep import encrypting
+
+KEYS = 8
+FIRST = ("postponed", "repair", "peer", "compaction", "encryption", "child", "parent")
+SECOND = ("repair", "peer", "compaction", "encryption", "child", "drop", "stop")
+CASES = [
+    *product(FIRST, ["opening"], SECOND),
+    *product(FIRST, ["creating"], ["repair", "drop", "stop"]),
+]
+SAMPLE = [
+    ("compaction", "opening", "encryption"),
+    ("encryption", "opening", "peer"),
+    ("parent", "opening", "repair"),
+    ("repair", "creating", "drop"),
+    ("peer", "opening", "stop"),
+]
+
+
+class Overlap:
+    """Each cause is a method that starts it on one follower's node."""
+
+    def __init__(self, world, monkeypatch):
+        self.world = world
+        self.monkeypatch = monkeypatch
+        self.gate = Gate()
+        self.may_encrypt = self.is_splitting = False
+
+    async def until(self, condition):
+        assert await self.world.cluster.until(condition, 40, 0.05), self.world.cluster.failures
+
+    async def prepare(self, *, with_keys):
+        world, may_rewrite = self.world, encrypting._may_rewrite
+        self.monkeypatch.setattr(encrypting, "_may_rewrite", lambda hosted: self.may_encrypt and may_rewrite(hosted))
+        await world.start()
+        await world.write(KEYS, keys=KEYS)
+        if with_keys:
+            world.cluster.keys.configured = True
+            for member in (world.cluster.auto_admin, *world.cluster.nodes):
+                await member.crash()
+            world.cluster.start()
+            await world.settle()
+            await self.until(lambda: world.hosted("node-a")[0].partition.schema.encryption)
+        await world.settle()
+        self.member = next(each for each in reversed(world.cluster.nodes) if not each.leads)
+        (self.partition,) = active(world)
+        await self.member.process.start(self.member.node.snapshots.copier.take(self.hosted))
+
+    @property
+    def hosted(self):
+        return self.member.node.hosted(self.partition.id)
+
+    def hold_at(self, step, cause):
+        create = "stage" if cause in ("encryption", "child", "parent") else "restore"
+        owner, name = {"creating": (LmdbStores, create), "opening": (LmdbStores, "_open_file")}[step]
+        real = getattr(owner, name)
+
+        def gated(*arguments, **options):
+            if self.gate.held is None and (cause != "parent" or self.hosted.children_durable):
+                self.gate.pass_through()
+            return real(*arguments, **options)
+
+        self.monkeypatch.setattr(owner, name, gated)
+        self.gate.arm(self.member.executors[1])
+
+    async def postponed(self):
+        await self.member.crash(power_lost=True)
+        self.member._forget_stores()
+        self.member.start()
+        self.gate.arm(self.member.executors[1])
+
+    async def repair(self):
+        self.member.process.call(self.hosted.events.damaged, self.hosted, Damage.ROW, "a bit flipped")
+
+    async def peer(self):
+        self.member.process.call(self.hosted.events.damaged, self.hosted, Damage.DIVERGED, "it differs")
+
+    async def compaction(self):
+        self.member.process.start(self.member.node.snapshots.copier.take(self.hosted, lambda _: True))
+
+    async def encryption(self):
+        self.may_encrypt = True
+
+    async def child(self):
+        if not self.is_splitting:
+            self.is_splitting = True
+            await order(self.world, self.partition)
+
+    parent = child
+
+    async def drop(self):
+        assert not (await self.world.client.call("DeleteTable", {"TableName": TABLE})).error
+
+    async def stop(self):
+        """The held thread goes on just as the stopping node cancels its tasks."""
+        tasks, cancel = self.member.node.tasks, self.member.node.tasks.cancel
+        tasks.cancel = lambda: (cancel(), self.gate.open(waits=False))
+        self.member.stop_cleanly()
+        await self.until(lambda: self.member.down)
+        self.gate.open()
+        self.member.start()
+
+    def files(self):
+        return sorted(path.name for path in self.member.folder.glob("partitions*/**/*.mdb"))
+
+    def is_done(self):
+        replicas = [hosted for member in self.world.cluster.nodes for hosted in member.hosted_all()]
+        are_ready = all(each.health is WHOLE and each.store.encrypted >= self.may_encrypt for each in replicas)
+        count = 2 if self.is_splitting else 1
+        return are_ready and len(replicas) == 3 * count and self.files() == sorted(["data.mdb", "lock.mdb"] * count)
+
+
+@pytest.mark.parametrize("case", tiered(extended=SAMPLE, slow=CASES), ids="-".join)
+def test_both_end_with_equal_replicas_and_no_leftovers(monkeypatch, case):
+    first, step, second = case
+
+    async def story(world):
+        overlap = Overlap(world, monkeypatch)
+        await overlap.prepare(with_keys="encryption" in case)
+        overlap.hold_at(step, first)
+        try:
+            await getattr(overlap, first)()
+            await overlap.until(lambda: overlap.gate.held)
+            await world.write(3, keys=KEYS)
+            await getattr(overlap, second)()
+            await asyncio.sleep(2)
+        finally:
+            overlap.gate.open()
+        await asyncio.sleep(1)
+        if second == "drop":
+            await overlap.until(lambda: not list(overlap.member.folder.glob("partitions*/*")))
+            assert not overlap.member.disk.list("data/snapshots")
+        else:
+            await world.write(3, keys=KEYS)
+            await overlap.until(overlap.is_done)
+            await world.settle()
+            world.check()
+            await overlap.member.crash(power_lost=True)
+            overlap.member.start()
+            await world.settle()
+            await world.check_items()
+        world.check()
+
+    run(5, story, snapshot_log_bytes=64 << 20, roll_call_seconds=1.0)
