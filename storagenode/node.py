@@ -65,6 +65,7 @@ from trizone.storagenode.replicas.node_keys import NodeKeys
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.replicas.replacing.replacer import Replacer
 from trizone.storagenode.replicas.space_pressure import Pressure
 from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.reports import Reports, ordered_drops
@@ -325,6 +326,7 @@ class StorageNode:
             keys=self.keys,
             plain=self.plain,
             guard=self._guard,
+            replacer=Replacer(self.space, self.flusher, self._seams.executor),
         )
         self.memberships = MembershipDriver(parts, lambda: self.elections_won)
         self._loops += [self.flusher.run, self.applier.run, self.memberships.run]

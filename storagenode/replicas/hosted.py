@@ -24,6 +24,7 @@ from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.health import WHOLE, Damage, Event, Reached, Rebuilt, ReplicaHealth, step
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
+from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.commands.encrypted import encrypt_payload, is_encrypted, may_show_items
@@ -74,7 +75,8 @@ class HostedReplica:
         """The catalog's definition of the table, which a leader proposes if its own is older."""
         self.dropped = False
         self.unverified_copies: WeakSet[object] = WeakSet()
-        """Readers that have copied from the store and have yet to verify it. Compaction must not replace its file."""
+        """Readers that have copied from the store and have yet to verify it. A copy must not replace its file."""
+        self.store_state = StoreState()
         self.fetching = False
         """Whether a peer's snapshot is being fetched, even in vain. A local snapshot could then get the same files."""
         self.restoring: Snapshot | None = None
@@ -136,7 +138,7 @@ class HostedReplica:
         return self.applying.paused or self._context.flusher.full
 
     def lose_state(self) -> None:
-        """Prepare to replace the store with one rebuilt on this node."""
+        """Stop leading and applying until the store is replaced. The log supplies the queued entries again."""
         self.applying.clear()
         self.perform(self.replica.snapshots.lose_state(self._context.clock.boottime()))
 

@@ -20,6 +20,7 @@ from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.node_keys import NodeKeys
 from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.replacing.replacer import Replacer
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.plain_data import PlainData
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
@@ -50,3 +51,4 @@ class NodeParts:
     keys: NodeKeys
     plain: PlainData
     guard: DowngradeGuard
+    replacer: Replacer

@@ -9,7 +9,6 @@ verify the copied rows; write the manifest; record the snapshot in the log; and 
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import logging
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -36,6 +35,7 @@ from trizone.storagenode.storage.stop_files import discard_unsynced
 from trizone.storagenode.storage.store import (
     SYNC_BYTES,
     Restoration,
+    Staged,
     Store,
     StoreBroken,
     StoreCopy,
@@ -74,7 +74,8 @@ class SnapshotCopier:
         self._topology = parts.topology
         self.space = parts.space
         self.pace = pace
-        self.bulk = asyncio.Lock()
+        self._replacer = parts.replacer
+        self.bulk = parts.replacer.lock
         self.taken = 0
         self.last_taken_at: float | None = None
         self.compacted = 0
@@ -252,13 +253,8 @@ class SnapshotCopier:
             discard = partial(discard_unsynced, self._stores, hosted.partition_id, hosted.replica.replica, error)
             raise await self._executor.run(discard) from error
 
-    async def restore(
-        self, hosted: HostedReplica, snapshot: Snapshot, *, verifies: bool = True
-    ) -> tuple[Restoration, Store]:
+    async def restore(self, hosted: HostedReplica, snapshot: Snapshot, *, verifies: bool = True) -> Staged:
         """Build a store from a snapshot at the node's rate limit, and verify its rows if the keys are at hand.
-
-        Returns the new store with its `Restoration`, which the caller must place or discard. The replica's current
-        store is not changed.
 
         Raises OSError, StoreError, SnapshotCorrupt if the file is damaged, and RowsDamaged if the rows were already
         damaged when they were copied.
@@ -279,7 +275,7 @@ class SnapshotCopier:
             with contextlib.suppress(StoreLocked):  # its chunks were checked, and the scrub checks its rows later
                 if verifies:
                     await require_whole(store, self._executor, self.pace.take)
-            return restoration, store
+            return Staged(restoration, store)
         except BaseException as error:  # including cancellation: a store left open cannot be recreated
             restoration.discard()
             if isinstance(error, DAMAGE) and not is_of_system(error):

@@ -12,7 +12,7 @@ from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.pace import Pace
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
-from trizone.storagenode.storage.store import Restoration, Store, StoreError, Stores, WriteBatch
+from trizone.storagenode.storage.store import Restoration, Staged, StoreError, Stores, WriteBatch
 
 SYNC_BYTES: Final = 8 << 20
 """Bytes between two syncs. Many unsynced pages would delay the log's flushes."""
@@ -29,13 +29,6 @@ class Destination(NamedTuple):
     partition: int
     replica: int
     keys: KeyRange
-
-
-class Staged(NamedTuple):
-    """A store, and the means to put it in place."""
-
-    restoration: Restoration
-    store: Store
 
 
 class SourceReplaced(StoreError):  # noqa: N818

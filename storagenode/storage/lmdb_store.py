@@ -333,7 +333,8 @@ class LmdbStore:
         self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
         self.encrypted = other.encrypted
         self._on_disk().renamed(file)
-        self._keep_checkpoints(file.rpartition("/")[0])
+        if self._disk is not None:  # the record was revoked, so there is none to read, and nothing here can fail
+            self.checkpoints = self._on_disk().keep_checkpoints(self._disk, file.rpartition("/")[0])
 
     def close(self) -> None:
         """Close without syncing. This ends copies, and waits for a running sync or slice of a walk."""

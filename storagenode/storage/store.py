@@ -23,6 +23,7 @@ __all__ = [
     "ReadInterrupted",
     "Restoration",
     "Space",
+    "Staged",
     "Store",
     "StoreBroken",
     "StoreCopy",
@@ -210,6 +211,13 @@ class Restoration(Protocol):
     def discard(self) -> None:
         """Give up; the replica's present store stays as it is."""
         ...
+
+
+class Staged(NamedTuple):
+    """A new store, and the means to put it in place."""
+
+    restoration: Restoration
+    store: Store
 
 
 class Stores(Protocol):

@@ -1,0 +1,11 @@
+"""Replaces a replica's store: builds another, checks that it is still wanted, swaps it in, and resumes.
+
+Invariants:
+- The old store stays until the new one is complete, and nothing runs between the last check and the swap. Only a
+  peer's snapshot waits there for a flush, and no other replacement can overtake it then.
+- The replica's log continues the new store.
+- Whatever the outcome, the store that is not in use is closed and deleted.
+
+Read `causes.py` first, the table of all that differs between the eight causes, and then `replacer.py`. `state.py` says
+what is happening to one store, and `sources.py` where a state comes from. `start.py` executes `start_plan.py`.
+"""

@@ -1,0 +1,156 @@
+"""Owns the lock, the check for space, the last check, the swap and the clean-up of every replacement of a store."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from functools import partial
+
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.replication.membership import Membership
+from trizone.storagenode.replicas.flusher import Flusher
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.replacing.causes import RULES, Cause, Resumption, Room
+from trizone.storagenode.replicas.replacing.state import StorePhase
+from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.storage.snapshot_manifest import Manifest
+from trizone.storagenode.storage.store import Restoration, Staged, Store, StoreBroken, StoreError, StoreFull
+
+
+class HalfReplaced(StoreBroken):
+    """A replica can go on with neither store. The node must stop, and its next start recovers as after a crash."""
+
+
+@dataclass(frozen=True, slots=True)
+class Replacement:
+    """What a cause contributes."""
+
+    cause: Cause
+    build: Callable[[], Awaitable[Staged | None]]
+    """Returns the verified new store, or None if there is none."""
+    is_wanted: Callable[[], bool]
+    """Asked before the build, and again before the swap."""
+    size: int = 0
+    """The bytes that the build writes. A cause that writes them earlier has asked `has_room` then."""
+    catch_up: Callable[[Store], Awaitable[object]] | None = None
+    """Applies to the new store what the replica has applied during the build."""
+    manifest: Manifest | None = None
+    """Of a peer's snapshot."""
+    parent: PartitionMachine | None = None
+    """The machine whose operation ids a child inherits."""
+    on_resumed: Callable[[], object] = lambda: None
+    """Runs before the clean-up, which can take seconds."""
+
+
+class Replacer:
+    """Replaces the stores of a node's replicas. Snapshots take `lock` too, so a node copies one store at a time."""
+
+    def __init__(self, space: DiskSpace, flusher: Flusher, executor: BlockingExecutor) -> None:
+        self.lock = asyncio.Lock()
+        self._space = space
+        self._flusher = flusher
+        self._executor = executor
+
+    async def replace(self, hosted: HostedReplica, replacement: Replacement) -> bool:
+        """Build a store and swap it in. Return False if it is not wanted any more, or none was built.
+
+        Raises HalfReplaced. After any other StoreError or OSError the replica is unchanged. Nothing waits for space
+        here, because that would block the snapshots that free some.
+        """
+        if not RULES[replacement.cause].locks:
+            return _is_wanted(hosted, replacement) and await self._build_and_swap(hosted, replacement)
+        async with self.lock:
+            if not _is_wanted(hosted, replacement):
+                return False
+            hosted.store_state = hosted.store_state.begin(replacement.cause)
+            try:
+                return await self._build_and_swap(hosted, replacement)
+            finally:
+                hosted.store_state = hosted.store_state.end()
+
+    async def _build_and_swap(self, hosted: HostedReplica, replacement: Replacement) -> bool:
+        if replacement.size and not has_room(self._space, replacement.cause, replacement.size):
+            raise StoreFull(f"the disk has no space for a store of {replacement.size} bytes")
+        if (staged := await replacement.build()) is None:
+            return False
+        try:
+            if replacement.catch_up is not None:
+                await replacement.catch_up(staged.store)
+            is_swapped = _passes_last_check(hosted, replacement, staged.store)
+            if is_swapped and replacement.manifest is not None:
+                is_swapped = await self._record(hosted, replacement.manifest)
+            if is_swapped:
+                self._swap_and_resume(hosted, replacement, staged.restoration)
+            await self._executor.run(staged.restoration.discard)  # freeing a large file takes seconds
+        except BaseException:  # including cancellation: a store left open cannot be recreated
+            staged.restoration.discard()
+            raise
+        return is_swapped
+
+    async def _record(self, hosted: HostedReplica, manifest: Manifest) -> bool:
+        """Record a peer's snapshot in the log, durably. Return whether the replica is still there."""
+        hosted.store_state = hosted.store_state.record()
+        hosted.lose_state()  # a leader steps down, since its new machine would not know the writes in flight
+        membership = Membership.decode(manifest.membership)
+        hosted.perform(hosted.replica.snapshots.install(manifest.position, manifest.epoch, membership))
+        await self._flusher.flushed()
+        return not hosted.dropped
+
+    def _swap_and_resume(self, hosted: HostedReplica, replacement: Replacement, restoration: Restoration) -> None:
+        has_way_back = hosted.store_state.phase is not StorePhase.RECORDED
+        swapped = hosted.store_state.swap(replacement.cause)
+        try:
+            swap_in(self._space, replacement.cause, restoration, hosted.store)
+            has_way_back = False
+            hosted.store_state = swapped
+            _resume(hosted, replacement)
+        except (OSError, StoreError) as error:
+            if has_way_back:
+                raise
+            raise HalfReplaced(
+                f"the store of partition {hosted.partition_id} could not be replaced: {error}"
+            ) from error
+        replacement.on_resumed()
+
+
+def has_room(space: DiskSpace, cause: Cause, size: int, *, freed: int = 0) -> bool:
+    """Return whether this cause may write `size` bytes once `freed` are deleted. If not, the trash makes way."""
+    room = RULES[cause].room
+    if room is Room.UNCHECKED or space.request(size, keep_reserve=room is Room.ABOVE_RESERVE, freed=freed):
+        return True
+    return room is Room.ALL and size <= space.free + freed
+
+
+def swap_in(space: DiskSpace, cause: Cause, restoration: Restoration, store: Store) -> None:
+    """Give `store` the new contents. A start calls this directly, since it has no running replica yet."""
+    if RULES[cause].ballast:
+        space.write_metadata(partial(restoration.swap, store))
+    else:
+        restoration.swap(store)
+
+
+def _is_wanted(hosted: HostedReplica, replacement: Replacement) -> bool:
+    would_hide_damage = RULES[replacement.cause].resumption is Resumption.SAME_ROWS and hosted.unverified_copies
+    return not (hosted.dropped or would_hide_damage) and replacement.is_wanted()
+
+
+def _passes_last_check(hosted: HostedReplica, replacement: Replacement, new: Store) -> bool:
+    if not (hosted.store_state.may_swap(replacement.cause) and _is_wanted(hosted, replacement)):
+        return False
+    if RULES[replacement.cause].resumption in (Resumption.SAME_ROWS, Resumption.NEW_MACHINE):
+        return new.applied().position == hosted.store.applied().position
+    return new.applied().position >= hosted.replica.first_position - 1  # the log may have been trimmed meanwhile
+
+
+def _resume(hosted: HostedReplica, replacement: Replacement) -> None:
+    match RULES[replacement.cause].resumption:
+        case Resumption.NEW_MACHINE:
+            hosted.state_replaced()
+        case Resumption.REPLAY:
+            hosted.lose_state()
+            hosted.state_restored(replacement.parent)
+        case Resumption.INSTALL:
+            hosted.state_replaced()
+            hosted.perform(hosted.replica.snapshots.installed())
