@@ -22,6 +22,8 @@ from trizone.cluster.runtime.tasks import read_ahead
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.replacer import Replacement
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
@@ -108,27 +110,27 @@ class SnapshotCopier:
         Raises StoreBroken if the store cannot be synced.
         """
         async with self.bulk:
-            partition = hosted.partition_id
             if not has_state(hosted):
                 return True
             if not self._has_space(hosted):
                 return False
             await self._sync(hosted)
+            machine = hosted.partition
             try:
                 snapshot = await self._take(hosted)
-                if snapshot is None or hosted.locked or hosted.replica.lacks_state:
-                    return True
-                if (is_wasteful(hosted.store) or compacts(snapshot)) and self._has_space(hosted):
-                    await self._compact(hosted, snapshot)
-            except SnapshotCorrupt as error:
-                _log.error("a snapshot that was just taken: %s", error)
-                await self._executor.run(partial(self._folder.remove, error.snapshot))
             except (OSError, StoreError) as error:
-                if hosted.dropped:  # dropping the replica closed its store, which explains the error
-                    return True
-                _log.error("no snapshot of partition %d could be taken: %s", partition, error)
-                return False
+                return _is_excused(hosted, "no snapshot of partition %d could be taken: %s", error)
+        if snapshot is None or hosted.dropped or hosted.locked or hosted.partition is not machine:
             return True
+        try:
+            if is_wasteful(hosted.store) or compacts(snapshot):
+                await self._compact(hosted, snapshot)
+        except (StoreFull, StoreLocked) as error:
+            if not self.space.short:
+                _log.warning("partition %d cannot be compacted: %s", hosted.partition_id, error)
+        except (OSError, StoreError) as error:
+            return _is_excused(hosted, "partition %d cannot be compacted: %s", error)
+        return True
 
     def _has_space(self, hosted: HostedReplica) -> bool:
         """Return whether the disk has room for a copy of the replica's store."""
@@ -303,54 +305,56 @@ class SnapshotCopier:
 
     async def _compact(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
         """Replace the store's file by one restored from `snapshot`, if that can catch up with the replica."""
-        if hosted.unverified_copies:  # a feed has read from this file, and has yet to verify it
-            return
+        machine = hosted.partition
+
+        def is_wanted() -> bool:
+            """Another replacement may have had the lock since the snapshot was taken."""
+            is_same = hosted.partition is machine and hosted.store.encrypted == snapshot.manifest.encrypted
+            is_kept = snapshot in self._folder.all(snapshot.partition, snapshot.replica)
+            return is_same and is_kept and not hosted.replica.lacks_state
+
+        before = hosted.store.space()
+        build, catch_up = partial(self.restore, hosted, snapshot), partial(self._catch_up, hosted, snapshot)
         try:
-            restoration, store = await self.restore(hosted, snapshot)
-        except RowsDamaged as error:
-            if hosted.health.is_damaged:  # the snapshot is no worse than the store
+            if await self._replacer.replace(
+                hosted, Replacement(Cause.COMPACTION, build, is_wanted, before.live, catch_up)
+            ):
+                self.compacted += 1
+                _log.info("partition %d: a file of %d bytes was compacted", hosted.partition_id, before.file)
+        except (SnapshotCorrupt, RowsDamaged) as error:
+            if isinstance(error, RowsDamaged) and hosted.health.is_damaged:  # the snapshot is no worse than the store
                 raise
             _log.error("a snapshot that was just taken of partition %d is damaged: %s", hosted.partition_id, error)
-            await self._executor.run(partial(self._folder.remove, snapshot))
-            return
-        if not hosted.dropped:
-            self.expansions[hosted.partition_id] = store.space().file / snapshot.manifest.content_bytes
-        if await self._catch_up(hosted, store) and not hosted.unverified_copies:
-            before = hosted.store.space().file
-            try:
-                restoration.swap(hosted.store)
-            except OSError:
-                restoration.discard()
-                raise
-            self.compacted += 1
-            after = hosted.store.space().file
-            _log.info("partition %d: a file of %d bytes became one of %d", hosted.partition_id, before, after)
-        await self._executor.run(restoration.discard)  # freeing a large file takes seconds
+            await self.give_up(snapshot)
 
-    async def _catch_up(self, hosted: HostedReplica, store: Store) -> bool:
-        """Replay the log into `store` up to the replica's applied position. Return whether it got there."""
-        if hosted.locked or has_deferred(store):
-            return False
+    async def _catch_up(self, hosted: HostedReplica, snapshot: Snapshot, store: Store) -> None:
+        """Replay the log into a store from `snapshot`, up to the replica's applied position if possible."""
+        if hosted.dropped or hosted.locked:
+            return
+        if has_deferred(store):
+            raise StoreLocked("its snapshot was taken while it was locked")
+        self.expansions[hosted.partition_id] = store.space().file / snapshot.manifest.content_bytes
         machine = _replaying_machine(store, hosted.partition)
         for _ in range(CATCH_UP_ROUNDS):
-            if hosted.dropped or hosted.locked:
-                return False
             applied = hosted.partition.applied.position
-            if machine.applied.position == applied:
-                return True
+            if hosted.dropped or hosted.locked or machine.applied.position == applied:
+                return
             try:
                 entries = await self._reader.read(hosted.partition_id, machine.applied.position + 1, CATCH_UP_BYTES)
-            except LogTrimmed:  # the entries are trimmed, or the replica has just been dropped
-                return False
+                if missing := [entry for entry in entries if entry.position <= applied]:
+                    machine.apply(missing)
             except LogCorrupt as error:
                 self._damaged_segments.add(error)
-                return False
-            if missing := [entry for entry in entries if entry.position <= applied]:
-                try:
-                    machine.apply(missing)
-                except (StoreFull, StoreLocked, *DAMAGE):
-                    return False
-        return False
+                return
+            except (LogTrimmed, StoreFull, StoreLocked, *DAMAGE):  # also if the replica has just been dropped
+                return
+
+
+def _is_excused(hosted: HostedReplica, message: str, error: Exception) -> bool:
+    """Return whether a drop explains the error, since it closes the store. Otherwise log it."""
+    if not hosted.dropped:
+        _log.error(message, hosted.partition_id, error)
+    return hosted.dropped
 
 
 def has_state(hosted: HostedReplica) -> bool:
