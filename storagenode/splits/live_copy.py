@@ -88,6 +88,13 @@ class LiveCopy:
         with suppress(ValueError):
             self._machine.observers.remove(self._mirror)
 
+    def finish(self, last: WriteBatch, side: int = 0) -> Staged:
+        """Stop following the replica, and give one store of a complete copy its position. Raises StoreError."""
+        self.check()
+        self.detach()
+        self.staged[side].store.write(last)
+        return self.staged[side]
+
     def _mirror(self, batch: WriteBatch) -> None:
         if batch.encrypts and not all(each.store.encrypted for each in self.staged):
             self._failure = SourceReplaced("the replica was empty, and its first schema has encryption")

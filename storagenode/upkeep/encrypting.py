@@ -15,12 +15,14 @@ from typing import Final
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
 from trizone.storagenode.snapshots.snapshots import Snapshots
-from trizone.storagenode.splits.live_copy import Destination, LiveCopies, SourceReplaced, is_intact
+from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy, SourceReplaced, is_intact
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.errors import StoreError, StoreFull, is_out_of_space
 from trizone.storagenode.storage.range_copy import SourceDamaged
-from trizone.storagenode.storage.store import WriteBatch
+from trizone.storagenode.storage.store import Staged, WriteBatch
 
 CHECK_SECONDS: Final = 1.0
 RETRY_SECONDS: Final = 10.0
@@ -43,6 +45,7 @@ class Encrypting:
         self._executor = parts.executor
         self._replicas = parts.replicas
         self._snapshots = snapshots
+        self._replacer = parts.replacer
         self._copies = copies
         self._not_before: dict[int, float] = parts.replicas.notes()
         self._fresh_after = -1  # the findings of plain data when the log last began afresh
@@ -72,24 +75,17 @@ class Encrypting:
                 self._not_before[hosted.partition_id] = self._clock.boottime() + RETRY_SECONDS
 
     async def _rewrite(self, hosted: HostedReplica) -> None:
-        if not self._space.request(hosted.store.space().live, keep_reserve=True):
+        if not has_room(self._space, Cause.ENCRYPTION, hosted.store.space().live):
             raise StoreFull("the disk has no space for a copy")
         destination, split = Destination(hosted.partition_id, hosted.replica.replica, ALL_KEYS), hosted.partition.split
         async with self._copies.open(hosted, [destination], layout.VERSIONS, encrypts=True) as copy:
             while not copy.rows.complete:
                 await copy.advance()
-            async with self._snapshots.copier.bulk:
-                copy.check()
-                if hosted.partition.split != split:
-                    return
-                copy.rows.verify()
-                copy.detach()
-                restoration, store = copy.staged[0]
-                released = {layout.RELEASED_KEY: hosted.store.row(layout.RELEASED_KEY)}
-                store.write(WriteBatch(hosted.store.applied(), rows=released))
-                restoration.swap(hosted.store)  # the same rows, so the replica's machine stays
-        self.rewritten += 1
-        self._snapshots.keeper.want(hosted)
+            build = partial(_finish, hosted, copy)
+            replacement = Replacement(Cause.ENCRYPTION, build, lambda: hosted.partition.split == split)
+            if await self._replacer.replace(hosted, replacement):
+                self.rewritten += 1
+                self._snapshots.keeper.want(hosted)
 
     async def _remove_leftovers(self) -> None:
         plain, log = self._plain, self._log
@@ -132,6 +128,13 @@ class Encrypting:
         return done
 
 
+async def _finish(hosted: HostedReplica, copy: LiveCopy) -> Staged:
+    copy.check()
+    copy.rows.verify()
+    released = {layout.RELEASED_KEY: hosted.store.row(layout.RELEASED_KEY)}
+    return copy.finish(WriteBatch(hosted.store.applied(), rows=released))
+
+
 def _has_plain_store(hosted: HostedReplica) -> bool:
     return not hosted.store.encrypted and hosted.partition.applied_schema is not None
 
@@ -141,4 +144,5 @@ def _may_rewrite(hosted: HostedReplica) -> bool:
     machine = hosted.partition
     if not _has_plain_store(hosted) or machine.applied_schema is None or machine.applied_schema.encryption is None:
         return False
-    return is_intact(hosted) and not machine.observers and (machine.split is None or machine.lineage.released_at > 0)
+    is_being_read = machine.observers or hosted.unverified_copies
+    return is_intact(hosted) and not is_being_read and (machine.split is None or machine.lineage.released_at > 0)
