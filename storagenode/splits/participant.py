@@ -17,6 +17,7 @@ from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.replacing.replacer import HalfReplaced
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.splits.children import Children, SplitPlan, awaits_first_state, plan_of
 from trizone.storagenode.splits.live_copy import LiveCopy, SourceReplaced, is_intact
@@ -130,6 +131,8 @@ class Participant:
     async def _attempt(self, copying: Awaitable[None]) -> None:
         try:
             await copying
+        except HalfReplaced:
+            raise
         except SourceReplaced:
             return
         except SourceDamaged as error:

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.replacer import Replacement
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.splits.live_copy import Destination, LiveCopies
+from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy
 from trizone.storagenode.state.lineage import release_batch
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
+from trizone.storagenode.storage.store import Staged
 
 KEPT: Final = frozenset({layout.META, layout.CHANGE})
 """The kinds of rows that a released replica keeps."""
@@ -21,11 +24,12 @@ KEPT: Final = frozenset({layout.META, layout.CHANGE})
 class Release:
     """The steps, in order: snapshots of the children, a store without their rows, and a snapshot of that store."""
 
-    def __init__(self, copies: LiveCopies, copier: SnapshotCopier, folder: SnapshotFolder, log: NodeLog) -> None:
+    def __init__(self, parts: NodeParts, copies: LiveCopies, copier: SnapshotCopier) -> None:
         self._copies = copies
         self._copier = copier
-        self._folder = folder
-        self._log = log
+        self._folder = parts.folder
+        self._log = parts.log
+        self._replacer = parts.replacer
 
     async def secure(self, children: Sequence[HostedReplica]) -> bool:
         """Take each child's first snapshot. Returns whether all would survive a power loss without their parent."""
@@ -41,15 +45,10 @@ class Release:
         async with self._copies.open(parent, [destination], KEPT) as copy:
             while not copy.rows.complete:
                 await copy.advance()
-            async with self._copier.bulk:
-                parent.applying.flush()
-                copy.check()
-                if parent.applying.entries or parent.partition.split is None:
-                    return
-                restoration, store = copy.staged[0]
-                store.write(release_batch(parent.store))
-                restoration.swap(parent.store)
-                parent.state_replaced()
+            build = partial(_finish, parent, copy)
+            await self._replacer.replace(
+                parent, Replacement(Cause.PARENT, build, lambda: parent.partition.split is not None)
+            )
 
     async def shrink_snapshot(self, parent: HostedReplica) -> bool:
         """Replace a snapshot that may hold the children's rows. Returns False if that failed."""
@@ -73,3 +72,10 @@ class Release:
         recorded = self._log.snapshot_position(hosted.partition_id)
         snapshots = self._folder.all(hosted.partition_id, hosted.replica.replica)
         return max((each.position for each in snapshots if each.position <= recorded), default=0)
+
+
+async def _finish(parent: HostedReplica, copy: LiveCopy) -> Staged | None:
+    """Return the copy, unless entries wait to be applied, which the new machine would lose."""
+    parent.applying.flush()
+    copy.check()
+    return None if parent.applying.entries else copy.finish(release_batch(parent.store))

@@ -25,7 +25,7 @@ class Splits:
         self, parts: NodeParts, copier: SnapshotCopier, registry: Callable[[], Replicas], beat_soon: Callable[[], None]
     ) -> None:
         self.copies = copies = LiveCopies(parts.stores, parts.executor, copier.pace)
-        release = Release(copies, copier, parts.folder, parts.log)
+        release = Release(parts, copies, copier)
 
         def participant(hosted: HostedReplica) -> Participant:
             return Participant(hosted, Children(parts, registry(), copies), release, parts.space, parts.clock)
