@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import AbstractAsyncContextManager
+from functools import partial
 from typing import Final, NamedTuple
 
 from trizone.cluster.catalog.topology import PartitionState
@@ -14,9 +15,12 @@ from trizone.storagenode.replica_orders import FIRST_VERSION
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.registry import ChildLog, Replicas
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.store import Staged, StoreError
 
 INHERITED: Final = frozenset(layout.VERSIONS) - {layout.CHANGE}
 """The kinds of rows that children inherit."""
@@ -49,6 +53,7 @@ class Children:
     def __init__(self, parts: NodeParts, registry: Replicas, copies: LiveCopies) -> None:
         self._replicas = parts.replicas
         self._registry = registry
+        self._replacer = parts.replacer
         self._copies = copies
         self._topology = parts.topology
         self._clock = parts.clock
@@ -101,7 +106,7 @@ class Children:
         if seal.founder(parent.replica.replica) is None:
             self._registry.follow_again(seal.split.children)
 
-    def endow(self, parent: HostedReplica, seal: SealCommand, copy: LiveCopy) -> None:
+    async def endow(self, parent: HostedReplica, seal: SealCommand, copy: LiveCopy) -> None:
         """Make the halves of a complete copy the states of the children that await one. Raises StoreError."""
         copy.check()
         assert copy.rows.complete, "children would lack rows"
@@ -109,18 +114,37 @@ class Children:
         assert not parent.partition.lineage.released_at, "the parent no longer has the children's rows"
         copy.rows.verify()
         copy.detach()
-        for child in self.hosted(parent, seal):
-            if not awaits_first_state(child, seal):
-                continue
-            side = seal.split.children.index(child.partition_id)
-            restoration, store = copy.staged[side]
-            birth = Birth(parent.partition_id, seal.position, seal.wall_ms, seal.keys.cut(seal.split.cut)[side])
-            store.write(birth_batch(store, birth, seal.epoch, parent.partition.applied.stamp))
-            restoration.place(child.store)
-            child.state_restored(parent.partition)
+        # Side by side, so that the second child does not wait for the clean-up of the first.
+        both = [self._endow(parent, seal, copy, child) for child in self.hosted(parent, seal)]
+        for error in filter(None, await asyncio.gather(*both)):
+            raise error
+
+    async def _endow(
+        self, parent: HostedReplica, seal: SealCommand, copy: LiveCopy, child: HostedReplica
+    ) -> Exception | None:
+        """Give one child its half. An error is returned, since the copy must stay until the other child is done."""
+        side = seal.split.children.index(child.partition_id)
+        birth = Birth(parent.partition_id, seal.position, seal.wall_ms, seal.keys.cut(seal.split.cut)[side])
+
+        async def build() -> Staged:
+            batch = birth_batch(copy.staged[side].store, birth, seal.epoch, parent.partition.applied.stamp)
+            return copy.finish(batch, side)
+
+        def lead() -> None:
             # Leadership ends with the process, so no earlier run can have led the child's first epoch.
             if parent.replica.role == "leader" and parent.replica.epoch == seal.epoch:
                 child.perform(child.replica.elections.lead_first_epoch(seal.epoch + 1, self._clock.boottime()))
+
+        is_wanted = partial(awaits_first_state, child, seal)
+        try:
+            await self._replacer.replace(
+                child, Replacement(Cause.CHILD, build, is_wanted, parent=parent.partition, on_resumed=lead)
+            )
+        except HalfReplaced:
+            raise
+        except (OSError, StoreError) as error:
+            return error
+        return None
 
 
 def _membership(seal: SealCommand, side: int) -> Membership:

@@ -17,7 +17,8 @@ from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.replacing.replacer import HalfReplaced
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, has_room
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.splits.children import Children, SplitPlan, awaits_first_state, plan_of
 from trizone.storagenode.splits.live_copy import LiveCopy, SourceReplaced, is_intact
@@ -154,7 +155,7 @@ class Participant:
     async def _copy_halves(self) -> None:
         if (plan := self._current_plan()) is None:
             return
-        if not self._space.request(self.hosted.store.space().live):
+        if not has_room(self._space, Cause.CHILD, self.hosted.store.space().live):
             raise StoreFull("the disk has no space for the halves")
         async with self._children.copy(self.hosted, plan) as copy:
             self._copy = copy
@@ -173,7 +174,7 @@ class Participant:
             if not copy.rows.complete:
                 await copy.advance()
             elif seal is not None:
-                self._children.endow(hosted, seal, copy)
+                await self._children.endow(hosted, seal, copy)
                 return
             else:
                 copy.rows.verify()

@@ -67,7 +67,7 @@ async def test_children_get_no_incomplete_copy():
     parent = node.leader()
     async with node.splits.copies.open(parent, [Destination(30, 32, ALL_KEYS)], [layout.ITEM]) as copy:
         with pytest.raises(AssertionError, match="lack rows"):
-            Children(node.parts, node.registry, node.splits.copies).endow(parent, SEAL, copy)
+            await Children(node.parts, node.registry, node.splits.copies).endow(parent, SEAL, copy)
 
 
 async def test_a_parent_keeps_its_rows_until_its_children_are_durable():
