@@ -21,12 +21,16 @@ from trizone.storagenode.log.errors import LogCorrupt, LogError, LogUnreadable
 from trizone.storagenode.replicas.health import Blocked, Damage, Found, HealthState, NoSource
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.replacer import Replacement
+from trizone.storagenode.replicas.replacing.sources import Local, Offers, choose_sources
+from trizone.storagenode.replicas.replacing.state import StorePhase
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import FetchOutcome, Installer
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
-from trizone.storagenode.storage.store import Restoration, StoreError
+from trizone.storagenode.storage.store import Staged, StoreError
 
 HAND_OVER_TIMEOUT_S: Final = 2.0
 """How long to wait for another replica to take over."""
@@ -61,6 +65,7 @@ class Repairs:
         self._folder = parts.folder
         self._stores = parts.stores
         self._copier = copier
+        self._replacer = parts.replacer
         self._installer = installer
         self._executor = parts.executor
         self._busy: set[HostedReplica] = set()
@@ -159,7 +164,8 @@ class Repairs:
 
         def can_resume() -> bool:
             log_continues = applied >= hosted.replica.first_position - 1
-            return hosted.health.faults == {Damage.LOG_READ} and log_continues and not hosted.dropped
+            is_going = hosted.dropped or hosted.store_state.phase is StorePhase.RECORDED
+            return hosted.health.faults == {Damage.LOG_READ} and log_continues and not is_going
 
         while can_resume():
             try:
@@ -180,55 +186,34 @@ class Repairs:
 
         Returns whether nothing is left to do: the store is replaced, or the replica is dropped.
         """
-        if not hosted.health.trusts_own_files or hosted.replica.lacks_state:
-            return False
-        async with self._copier.bulk:
-            if hosted.dropped:  # the log has forgotten it too
-                return True
-            built = await self._build_local_store(hosted)
-            if built is None:
-                return False
-            restoration, applied = built
-            # The replica may since have been dropped or found diverged, or its log trimmed past the rebuilt state.
-            if hosted.dropped or not hosted.health.trusts_own_files or applied < hosted.replica.first_position - 1:
-                await self._executor.run(restoration.discard)
-                return hosted.dropped
-            hosted.lose_state()
-            self._copier.place(hosted, restoration)
-            hosted.state_restored()
-        return True
 
-    async def _build_local_store(self, hosted: HostedReplica) -> tuple[Restoration, int] | None:
-        """Build a store from the local snapshot, or an empty one if the log is untrimmed.
+        def is_wanted() -> bool:
+            return hosted.health.is_damaged and hosted.health.trusts_own_files and not hosted.replica.lacks_state
 
-        Returns it, not yet installed, with its applied position; None if neither way works. Only a lack of space is
-        raised.
-        """
-        first = hosted.replica.first_position
+        replacement = Replacement(Cause.REPAIR, partial(self._build_local_store, hosted), is_wanted)
+        return (is_wanted() and await self._replacer.replace(hosted, replacement)) or hosted.dropped
+
+    async def _build_local_store(self, hosted: HostedReplica) -> Staged | None:
+        """Build a store from the first local source that works. Only a lack of space is raised."""
         snapshot = self._newest_installed(hosted)
-        try:
-            if snapshot is not None and snapshot.position >= first - 1:
+        offers = Offers(hosted.replica.first_position, snapshot_position=0 if snapshot is None else snapshot.position)
+        for source in choose_sources(offers):
+            try:
+                if source is Local.LOG:
+                    return await self._executor.run(partial(self._empty_store, hosted))
+                assert snapshot is not None
                 if self._copier.space.short:  # a corrupt snapshot can give up its space
                     await self._executor.run(partial(self._folder.verify, snapshot))
-                restoration, store = await self._copier.restore(hosted, snapshot)
-                return restoration, store.applied().position
-        except (SnapshotCorrupt, RowsDamaged) as error:
-            _log.error("partition %d cannot be rebuilt from its snapshot: %s", hosted.partition_id, error)
-        except (OSError, StoreError) as error:
-            if is_out_of_space(error):
-                raise
-            _log.error("partition %d cannot be rebuilt now: %s", hosted.partition_id, error)
-            return None
-        if first > 1:  # the log is trimmed, so it cannot be replayed into an empty store
-            hosted.change_health(Found(Damage.SNAPSHOT, "it has no intact snapshot"))
-            return None
-        try:
-            return await self._executor.run(partial(self._empty_store, hosted)), 0
-        except (OSError, StoreError) as error:
-            if is_out_of_space(error):
-                raise
-            _log.error("partition %d cannot be rebuilt now: %s", hosted.partition_id, error)
-            return None
+                return await self._copier.restore(hosted, snapshot)
+            except (SnapshotCorrupt, RowsDamaged) as error:
+                _log.error("partition %d cannot be rebuilt from its snapshot: %s", hosted.partition_id, error)
+            except (OSError, StoreError) as error:
+                if is_out_of_space(error):
+                    raise
+                _log.error("partition %d cannot be rebuilt now: %s", hosted.partition_id, error)
+                return None
+        hosted.change_health(Found(Damage.SNAPSHOT, "it has no intact snapshot"))
+        return None
 
     def _newest_installed(self, hosted: HostedReplica) -> Snapshot | None:
         """Return the newest local snapshot, skipping downloads that the log does not record yet."""
@@ -237,14 +222,13 @@ class Repairs:
                 return snapshot
         return None
 
-    def _empty_store(self, hosted: HostedReplica) -> Restoration:
+    def _empty_store(self, hosted: HostedReplica) -> Staged:
         restoration = self._stores.restore(hosted.partition_id, hosted.replica.replica)
         try:
-            restoration.open_empty()
+            return Staged(restoration, restoration.open_empty())
         except (OSError, StoreError):
             restoration.discard()
             raise
-        return restoration
 
     # --- from another replica ---
 
@@ -276,12 +260,13 @@ class Repairs:
     async def _ask_peers(self, hosted: HostedReplica) -> set[FetchOutcome]:
         """Ask the leader and then the other peers once each, until the replica is intact."""
         replica = hosted.replica
-        peers = [each for each in hosted.nodes if each != replica.replica]
-        async with self._copier.bulk:  # a snapshot of the damaged state must not appear during the fetch
+        peers = tuple(each for each in hosted.nodes if each != replica.replica)
+        async with self._replacer.lock:  # a snapshot of the damaged state must not appear during the fetch
             if not hosted.health.is_damaged:  # a snapshot from the leader was installed meanwhile
                 return set()
         outcomes = set()
-        for source in sorted(peers, key=lambda each: each != replica.leader):
+        for source in choose_sources(Offers(leader=replica.leader if replica.leader in peers else 0, peers=peers)):
+            assert isinstance(source, int)
             if hosted.dropped:  # the log has forgotten it too
                 break
             # The log may be trimmed up to its recorded snapshot during the fetch, unless the state is lost.

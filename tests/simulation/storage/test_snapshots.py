@@ -318,19 +318,22 @@ def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypa
 
     def failing(*arguments):
         if left:
-            raise OSError(left.pop(), "failed")
+            raise OSError(left.pop(), "the rename failed")
         real(*arguments)
 
     async def story(made: SnapshotCluster) -> None:
         member = made.node(await cause(made))
         assert await made.cluster.until(lambda: not left, 5)
-        if stops:
+        waits_for_space = cause is damage_a_follower and errno.ENOSPC in codes  # a repair still has its old store
+        if stops and not waits_for_space:
             assert await made.cluster.until(lambda: made.cluster.failures, 5)
             await member.crash()
-            assert all("could not be replaced" in failure for failure in made.cluster.failures)
+            assert all("the rename failed" in failure for failure in made.cluster.failures)
             made.cluster.failures.clear()
             member.start()
         await made.write(20)
+        await made.settle()
+        assert await made.cluster.until(lambda: replica(made, member.name).health.serves, 10)
         await made.settle()
         made.check()
         await made.check_items()

@@ -13,6 +13,7 @@ from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.log.errors import LogUnreadable
 from trizone.storagenode.replicas.health import WHOLE, Damage
+from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.upkeep.repair import RETRY_INTERVAL_S, UNREADABLE_TIMEOUT_S
 
 Reply = replication_pb2.SnapshotReply
@@ -84,7 +85,7 @@ async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used(pee
     """The log was trimmed while the state was made, and the node would have ended."""
     node, hosted = node_with_follower(peers)
     discarded = []
-    monkeypatch.setattr(MemoryRestoration, "open_empty", lambda _: hosted.replica.snapshots.trimmed(3))
+    monkeypatch.setattr(MemoryRestoration, "open_empty", lambda _: hosted.replica.snapshots.trimmed(3) or MemoryStore())
     monkeypatch.setattr(MemoryRestoration, "discard", lambda _: discarded.append(list(peers.asked)))
     node.upkeep.repairs.damaged(hosted, Damage.STORE, "rows are lost")
     await node.run_for(RETRY_INTERVAL_S / 2)
