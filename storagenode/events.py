@@ -126,10 +126,7 @@ class NodeEvents:
 
     def install(self, hosted: HostedReplica, live_peer: int = 0) -> None:
         """Get a snapshot for the replica from its leader, or from `live_peer` while it hears none."""
-        self._installer.install(hosted, live_peer, partial(self._needs_peer, hosted))
-
-    def _needs_peer(self, hosted: HostedReplica) -> bool:
-        return hosted.restoring is None and not self._participants.will_endow(hosted)
+        self._installer.install(hosted, live_peer, partial(self._participants.will_endow, hosted))
 
     def damaged(self, hosted: HostedReplica, fault: Damage, reason: str) -> None:
         """Start repairing the replica."""

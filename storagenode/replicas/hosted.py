@@ -77,8 +77,6 @@ class HostedReplica:
         self.unverified_copies: WeakSet[object] = WeakSet()
         """Readers that have copied from the store and have yet to verify it. A copy must not replace its file."""
         self.store_state = StoreState()
-        self.fetching = False
-        """Whether a peer's snapshot is being fetched, even in vain. A local snapshot could then get the same files."""
         self.restoring: Snapshot | None = None
         """The replica's own snapshot, while it waits to be restored after a start."""
         self.led_epoch = 0  # the last epoch in which it led

@@ -365,7 +365,7 @@ def has_state(hosted: HostedReplica) -> bool:
         return (
             not hosted.dropped and replica.first_position - 1 <= hosted.store.applied().position < hosted.health.covers
         )
-    is_fetching = hosted.fetching or replica.wanted_snapshot is not None
+    is_fetching = hosted.store_state.is_fetching or replica.wanted_snapshot is not None
     is_missing = hosted.dropped or replica.log_only or replica.lacks_state
     return not (is_missing or is_fetching) and hosted.health.may_take_snapshots
 

@@ -1,6 +1,6 @@
 """Fetches a snapshot from another node, and installs it as a replica's state.
 
-`install` serves a follower that cannot catch up from its leader's log, and fetches from the leader. `mend` serves
+`install` serves a follower that lacks its state, or cannot catch up from its leader's log. `mend` serves
 `upkeep.repair` (damaged replicas) and `upkeep.locking` (replicas that cannot apply their log for lack of encryption
 keys), which choose the source themselves. The sending side is `source`. It answers each call with CHUNK, PREPARING (it
 is making a snapshot), PACED (ask again, usually because of its rate limit) or NONE (it has none and will make none).
@@ -28,16 +28,18 @@ from typing import Final
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import replication_pb2
 from trizone.dynamo.backoff import Backoff
-from trizone.replication.membership import Membership
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
+from trizone.storagenode.replicas.replacing.sources import Offers, choose_sources
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest, encode_manifest
-from trizone.storagenode.storage.store import Restoration, StoreError
+from trizone.storagenode.storage.store import Staged, StoreError
 
 CALL_TIMEOUT_S: Final = 5.0
 POLL_INTERVAL_S: Final = 0.5
@@ -83,6 +85,7 @@ class _Fetch:
     """The source that `mend` was given."""
     live_peer: int = 0
     """The source while no leader is heard."""
+    has_parent: Callable[[], bool] = lambda: False
     asked_node: int = 0
     reserved_bytes: int = 0
     is_superseded: bool = False
@@ -112,7 +115,7 @@ class Installer:
         self._transport = parts.transport
         self._tasks = parts.tasks
         self._peers = parts.peers
-        self._flusher = parts.flusher
+        self._replacer = parts.replacer
         self._cluster_id = parts.settings.cluster_id
         self._node = parts.identity.node
         self._folder = parts.folder
@@ -128,21 +131,21 @@ class Installer:
         self.installed = 0
         self.fetched_bytes = 0
 
-    def install(self, hosted: HostedReplica, live_peer: int, needs_peer: Callable[[], bool]) -> None:
-        """Fetch a snapshot in the background, for as long as the replica wants one and `needs_peer`."""
+    def install(self, hosted: HostedReplica, live_peer: int, has_parent: Callable[[], bool]) -> None:
+        """Fetch a snapshot in the background, while the replica wants one and no parent here supplies its state."""
         if (running := self._fetches.get(hosted.partition_id)) is not None:
             running.live_peer = live_peer or running.live_peer
-        elif self._source_of(hosted, fetch := _Fetch(live_peer=live_peer)) and needs_peer():
+        elif self._source_of(hosted, fetch := _Fetch(live_peer=live_peer, has_parent=has_parent)):
             self._fetches[hosted.partition_id] = fetch
             if not self._copier.space.short:
                 _log.warning("partition %d needs a snapshot from its leader", hosted.partition_id)
-            self._tasks.essential(self._install(hosted, fetch, needs_peer))
+            self._tasks.essential(self._install(hosted, fetch))
 
-    async def _install(self, hosted: HostedReplica, fetch: _Fetch, needs_peer: Callable[[], bool]) -> None:
+    async def _install(self, hosted: HostedReplica, fetch: _Fetch) -> None:
         """Repeat attempts. If the replica's log is complete and the partition idle, no append would start one."""
         backoff = Backoff(RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S)
         try:
-            while self._source_of(hosted, fetch) and needs_peer() and not fetch.is_superseded:
+            while self._source_of(hosted, fetch) and not fetch.is_superseded:
                 must_back_off = await self._attempt(hosted, fetch) or fetch.outcome is FetchOutcome.DAMAGED
                 if self._source_of(hosted, fetch):
                     await self._pause(hosted, fetch, backoff.next() if must_back_off else POLL_INTERVAL_S)
@@ -173,7 +176,8 @@ class Installer:
         async with self._slots:
             self._queued -= 1
             try:
-                await self._fetch_and_install(hosted, fetch)
+                if self._source_of(hosted, fetch):
+                    await self._fetch_and_install(hosted, fetch)
             except (SnapshotCorrupt, RowsDamaged) as error:
                 _log.error("the snapshot of partition %d is of no use: %s", partition, error)
                 fetch.outcome = FetchOutcome.DAMAGED if isinstance(error, RowsDamaged) else FetchOutcome.FAILED
@@ -188,7 +192,7 @@ class Installer:
         return False
 
     async def _fetch_and_install(self, hosted: HostedReplica, fetch: _Fetch) -> None:
-        hosted.fetching = True
+        hosted.store_state = hosted.store_state.wait_for(Cause.PEER)
         try:
             if (snapshot := await self._fetch(hosted, fetch)) is None:
                 return
@@ -200,7 +204,7 @@ class Installer:
                 await self._call(hosted, fetch.asked_node, report)
                 raise
         finally:
-            hosted.fetching = False
+            hosted.store_state = hosted.store_state.stop_waiting(Cause.PEER)
             fetch.reserved_bytes = 0
 
     async def _pause(self, hosted: HostedReplica, fetch: _Fetch, seconds: float) -> None:
@@ -274,18 +278,19 @@ class Installer:
         return None
 
     def _source_of(self, hosted: HostedReplica, fetch: _Fetch) -> int:
-        """Return the node to fetch from, or 0 if none is known or no snapshot is wanted.
-
-        Any replica's snapshot is safe to install, since it holds only committed entries.
-        """
+        """Return the node to fetch from, or 0 if none is known, or no peer's snapshot is wanted."""
         replica = hosted.replica
-        source = replica.leader
-        is_leaderless = replica.lacks_state and not replica.hears_leader(self._clock.boottime())
-        if fetch.live_peer and is_leaderless and not hosted.health.is_damaged:  # a repair asks each peer itself
-            source = fetch.live_peer
-        node = hosted.node_of(fetch.named or source)
-        is_wanted = not hosted.dropped and replica.wanted_snapshot is not None
-        return node if is_wanted else 0
+        if hosted.dropped or replica.wanted_snapshot is None or hosted.restoring is not None:
+            return 0
+        needs_any = replica.lacks_state and not hosted.health.is_damaged  # a repair asks each peer itself
+        offers = Offers(
+            has_parent=not hosted.store_state.is_fetching and fetch.has_parent(),  # a download that has begun goes on
+            leader=replica.leader,
+            hears_leader=replica.hears_leader(self._clock.boottime()),
+            live_peer=fetch.live_peer if needs_any else 0,
+        )
+        source = fetch.named or next(iter(choose_sources(offers)), 0)
+        return hosted.node_of(source) if isinstance(source, int) else 0
 
     async def _request_chunk(
         self, hosted: HostedReplica, fetch: _Fetch, incoming: _Incoming | None, chunk: int
@@ -354,7 +359,7 @@ class Installer:
 
         A snapshot that may be intact stays until its replacement is verified. Raises OSError if space lacks.
 
-        `space.request` returns whether the bytes fit. It reserves nothing, which `fetch` does, but a refusal makes
+        `has_room` returns whether the bytes fit. It reserves nothing, which `fetch` does, but a refusal makes
         the node empty its trash for the next attempt. A download may be refused although the node as a whole is not
         `space.short`.
         """
@@ -365,8 +370,10 @@ class Installer:
         space, needed = self._copier.space, manifest.size + manifest.store_bytes
         total = needed + sum(each.reserved_bytes for each in self._fetches.values())
         # Useless snapshots that are not older than the download always go, and the others only to free space.
-        obsolete = [old for old in own if old.position >= manifest.position] if space.request(total) else own
-        if fits := space.request(total, freed=sum(old.manifest.size for old in obsolete)):
+        obsolete = (
+            [old for old in own if old.position >= manifest.position] if has_room(space, Cause.PEER, total) else own
+        )
+        if fits := has_room(space, Cause.PEER, total, freed=sum(old.manifest.size for old in obsolete)):
             fetch.reserved_bytes = needed
         for old in obsolete:  # `give_up` waits for a lock, and then deletes the snapshot only if `still_damaged`
             await self._copier.give_up(old, still_damaged=lambda: hosted.health.is_damaged)
@@ -411,52 +418,30 @@ class Installer:
 
         The snapshot is deleted if its store cannot be built, or is no longer wanted once it is.
         """
-        async with self._copier.bulk:  # the node copies or replaces one store at a time
-            try:
-                restoration = await self._build_store(hosted, snapshot)
-            except (SnapshotCorrupt, RowsDamaged):
-                await self._executor.run(partial(self._folder.remove, snapshot))
-                raise
-            except (OSError, StoreError) as error:
-                # To wait here for space would block the other partitions' snapshots, which free some.
-                await self._executor.run(partial(self._folder.remove, snapshot))
-                raise OSError(f"its store could not be built: {error}") from error
-            if restoration is None:
-                await self._executor.run(partial(self._folder.remove, snapshot))
-                return
-            manifest = snapshot.manifest
-            membership = Membership.decode(manifest.membership)
-            hosted.lose_state()  # a leader steps down, since its new machine would not know the writes in flight
-            hosted.perform(hosted.replica.snapshots.install(snapshot.position, manifest.epoch, membership))
-            try:
-                await self._flusher.flushed()
-            except BaseException:
-                restoration.discard()
-                raise
-            if hosted.dropped:
-                await self._executor.run(restoration.discard)
-                return
-            self._copier.place(hosted, restoration)
-            hosted.state_replaced()
-            hosted.perform(hosted.replica.snapshots.installed())
+
+        def count() -> None:
             self.installed += 1
-            await self._executor.run(partial(self._folder.remove_older, snapshot))
-        _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, snapshot.position)
+            _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, snapshot.position)
 
-    async def _build_store(self, hosted: HostedReplica, snapshot: Snapshot) -> Restoration | None:
-        """Build and verify a store from the snapshot. Returns None if the replica no longer wants it.
+        build, is_wanted = partial(self._build_store, hosted, snapshot), partial(_is_wanted, hosted, snapshot)
+        replacement = Replacement(Cause.PEER, build, is_wanted, manifest=snapshot.manifest, on_resumed=count)
+        try:
+            is_installed = await self._replacer.replace(hosted, replacement)
+        except (SnapshotCorrupt, RowsDamaged, OSError):
+            await self._executor.run(partial(self._folder.remove, snapshot))
+            raise
+        await self._executor.run(partial(self._folder.remove_older if is_installed else self._folder.remove, snapshot))
 
-        The replica does not see the store yet, so damaged data never becomes its state.
-        """
-        if not _is_wanted(hosted, snapshot):
-            return None
-        restoration, _ = await self._copier.restore(hosted, snapshot)
-        if _is_wanted(hosted, snapshot):
-            return restoration
-        await self._executor.run(restoration.discard)
-        return None
+    async def _build_store(self, hosted: HostedReplica, snapshot: Snapshot) -> Staged:
+        """Build and verify a store. Raises SnapshotCorrupt, RowsDamaged, and OSError for all that proves no damage."""
+        try:
+            return await self._copier.restore(hosted, snapshot)
+        except (SnapshotCorrupt, RowsDamaged):
+            raise
+        except StoreError as error:
+            raise OSError(f"its store could not be built: {error}") from error
 
 
 def _is_wanted(hosted: HostedReplica, snapshot: Snapshot) -> bool:
     wanted = hosted.replica.wanted_snapshot
-    return not hosted.dropped and wanted is not None and snapshot.position >= wanted
+    return wanted is not None and snapshot.position >= wanted
