@@ -28,7 +28,7 @@ SCAN_SECONDS = 0.9
 def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
     """The first reason for which the replica does not work."""
     replica, state = hosted.replica, hosted.health.state
-    if hosted.restoring is not None:
+    if hosted.store_state.is_postponed:
         return ReplicaProblem.REPLAYING
     problems = {
         ReplicaProblem.STRANDED: state is HealthState.STRANDED,
@@ -77,7 +77,7 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
 
 
 def _detail(hosted: HostedReplica) -> str:
-    if hosted.restoring is not None:
+    if hosted.store_state.is_postponed:
         return "its store is being restored from its snapshot"
     if hosted.replica.lacks_state and not hosted.health.is_damaged:
         return "it has no store, and needs a running replica whose items are as new as the start of its log"

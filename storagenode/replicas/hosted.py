@@ -33,7 +33,6 @@ from trizone.storagenode.state.locked import LockedMachine, committed_seal
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.errors import DAMAGE, StoreBroken, StoreFull, StoreLocked
-from trizone.storagenode.storage.snapshot_folder import Snapshot
 from trizone.storagenode.storage.store import Store
 
 Refusal = common_pb2.Refusal
@@ -77,8 +76,6 @@ class HostedReplica:
         self.unverified_copies: WeakSet[object] = WeakSet()
         """Readers that have copied from the store and have yet to verify it. A copy must not replace its file."""
         self.store_state = StoreState()
-        self.restoring: Snapshot | None = None
-        """The replica's own snapshot, while it waits to be restored after a start."""
         self.led_epoch = 0  # the last epoch in which it led
         self.steps = 0
         """A counter that rises with every event on the replica."""
@@ -147,7 +144,6 @@ class HostedReplica:
 
     def state_replaced(self, parent: PartitionMachine | None = None) -> None:
         """Start over with a new state machine, now that the store holds a snapshot's or a rebuilt state."""
-        self.restoring = None
         self.applying.clear()
         self.change_health(Rebuilt(self.replica.epoch_at(self.replica.commit) or 0, self.replica.commit))
         self._replace_machine(parent)

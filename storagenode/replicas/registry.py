@@ -38,6 +38,7 @@ from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
@@ -159,7 +160,7 @@ class Replicas:
                 found.partition, found.replica, place, origin, self._open_store(found.partition, found.replica)
             )
         if postponed:
-            hosted.restoring = postponed[0]
+            hosted.store_state = hosted.store_state.wait_for(Cause.POSTPONED)
             hosted.lose_state()
         log = hosted.replica.log
         hosted.set_health(after_restart(saved, (log.last_epoch, log.last_position) if is_lost or postponed else None))

@@ -60,8 +60,8 @@ _log = logging.getLogger(__name__)
 class SnapshotCopier:
     """Takes and restores the snapshots of all replicas on a node.
 
-    The `bulk` lock serializes store copies and replacements, and `pace` limits their rate. Callers of `restore` and
-    `place` must hold the lock. `taken`, `last_taken_at` and `compacted` are statistics.
+    The `bulk` lock serializes store copies and replacements, and `pace` limits their rate. Callers of `restore`
+    must hold the lock. `taken`, `last_taken_at` and `compacted` are statistics.
     """
 
     def __init__(self, parts: NodeParts, pace: Pace) -> None:
@@ -289,19 +289,6 @@ class SnapshotCopier:
         for number in range(reader.snapshot.manifest.chunks):
             yield await self._executor.run(partial(_decode_chunk, reader, number, restoration, self.sync_bytes))
             await self.pace.take(reader.snapshot.manifest.chunk_size(number))
-
-    def place(self, hosted: HostedReplica, restoration: Restoration) -> None:
-        """Install a restored store for a replica that has given up its state.
-
-        Raises StoreBroken, which must stop the node: nothing would try again, whereas the next start recovers as after
-        a crash.
-        """
-        try:
-            self.space.write_metadata(partial(restoration.swap, hosted.store))
-        except OSError as error:
-            raise StoreBroken(f"the store of partition {hosted.partition_id} could not be replaced: {error}") from error
-        finally:
-            restoration.discard()
 
     async def _compact(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
         """Replace the store's file by one restored from `snapshot`, if that can catch up with the replica."""

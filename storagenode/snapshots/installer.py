@@ -280,7 +280,7 @@ class Installer:
     def _source_of(self, hosted: HostedReplica, fetch: _Fetch) -> int:
         """Return the node to fetch from, or 0 if none is known, or no peer's snapshot is wanted."""
         replica = hosted.replica
-        if hosted.dropped or replica.wanted_snapshot is None or hosted.restoring is not None:
+        if hosted.dropped or replica.wanted_snapshot is None or hosted.store_state.is_postponed:
             return 0
         needs_any = replica.lacks_state and not hosted.health.is_damaged  # a repair asks each peer itself
         offers = Offers(

@@ -11,7 +11,7 @@ from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.storage.errors import is_of_system, is_out_of_space
 from trizone.storagenode.storage.formats import StoreUnknown
-from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder
 from trizone.storagenode.storage.store import Store, StoreError, Stores
 
 _log = logging.getLogger(__name__)
@@ -66,27 +66,35 @@ def restore_state(
             return
         try:
             _restore(folder, stores, usable, found, store)
-        except StoreUnknown:
-            raise
-        except (SnapshotCorrupt, StoreError, OSError) as error:
-            if is_out_of_space(error):
-                raise
-            if is_of_system(error):  # the snapshot may be intact, and the only copy
-                _log.error("snapshot %s cannot be restored now, and is kept: %s", usable.name, error)
-                raise
-            _log.error("the snapshot of partition %d is of no use: %s", found.partition, error)
-            folder.remove(usable)
+        except (StoreError, OSError) as error:
+            reject_snapshot(folder, usable, error)
     if store.applied().position >= first_position - 1:
         return
     if never_had_state:
         _log.info("partition %d gets its first state from its parent or its leader", found.partition)
     else:
-        _log.error(
-            "partition %d has lost its state, and its log begins at %d: it waits for a snapshot from its leader, "
-            "or after a split for its parent",
-            found.partition,
-            first_position,
-        )
+        log_lost_state(found.partition, first_position)
+
+
+def reject_snapshot(folder: SnapshotFolder, snapshot: Snapshot, error: Exception) -> None:
+    """Delete a snapshot whose restore has failed. If the error proves no damage, raise it instead. Blocks."""
+    if is_out_of_space(error):
+        raise error
+    if is_of_system(error) or isinstance(error, StoreUnknown):  # the snapshot may be intact, and the only copy
+        _log.error("snapshot %s cannot be restored now, and is kept: %s", snapshot.name, error)
+        raise error
+    _log.error("the snapshot of partition %d is of no use: %s", snapshot.partition, error)
+    folder.remove(snapshot)
+
+
+def log_lost_state(partition: int, first_position: int) -> None:
+    """Tell the operator that nothing on this node can supply a replica's state."""
+    _log.error(
+        "partition %d has lost its state, and its log begins at %d: it waits for another replica's snapshot, "
+        "or after a split for its parent",
+        partition,
+        first_position,
+    )
 
 
 def _require_log_reaches(found: RecoveredReplica, applied: int) -> None:

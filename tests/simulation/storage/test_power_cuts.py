@@ -150,9 +150,9 @@ def test_a_postponed_restore_needs_room_for_its_rows_but_no_reserve(monkeypatch)
             with free_space(rows - 1):
                 hosted = await start_alone(world)
                 await asyncio.sleep(2)
-                assert hosted.restoring == snapshot
+                assert hosted.store_state.is_postponed
                 with free_space(rows):
-                    assert await world.cluster.until(lambda: hosted.restoring is None, 5.0)
+                    assert await world.cluster.until(lambda: not hosted.store_state.is_postponed, 5.0)
             await recover(world)
 
     run(1, story, expected_errors=("short of space",))
@@ -168,7 +168,7 @@ def test_a_store_from_before_the_start_of_the_log_makes_room_for_its_replacement
             await cut_all(world)
         with free_space(0):
             hosted = await start_alone(world, "node-b")
-            assert hosted.restoring is not None
+            assert hosted.store_state.is_postponed
             assert not hosted.store.applied().position
         await recover(world)
 
