@@ -39,15 +39,19 @@ from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_rest
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.start import StoreStarter
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.storage.errors import DAMAGE, StoreFull, is_of_system, is_out_of_space
 from trizone.storagenode.storage.memory_store import MemoryStore
-from trizone.storagenode.storage.snapshot_folder import Snapshot
-from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary, restore_state
+from trizone.storagenode.storage.snapshot_recovery import (
+    founding_membership,
+    log_lost_state,
+    log_summary,
+)
 from trizone.storagenode.storage.stop_files import discard_unsynced
-from trizone.storagenode.storage.store import Store, StoreBroken, StoreError
+from trizone.storagenode.storage.store import Store, StoreError
 
 OPENS_PER_TURN = 32
 """A node that returns may open thousands of replicas. Heartbeats must pass between them."""
@@ -98,7 +102,7 @@ class Replicas:
         self._topology = parts.topology
         self._before_drop = before_drop
         self._opening = TurnLimit(OPENS_PER_TURN)
-        self._restorable_bytes = restorable_bytes
+        self._starter = StoreStarter(parts.stores, parts.folder, parts.space, restorable_bytes)
         self.young = YoungStores(context.clock, context.space)
 
     # --- from disk ---
@@ -115,55 +119,52 @@ class Replicas:
         )
         if log_only:
             self._add(found.partition, found.replica, place, origin, MemoryStore())
-            return
-        young = place is None or topology.partition(place.parent) is not None  # not listed yet, or its parent still is
-        store = self._open_store(found.partition, found.replica)
-        newest = self._snapshots.newest(found.partition, found.replica)
-        if newest is not None and 0 < store.applied().position < summary.first_position - 1 <= newest.position:
-            store.close()  # the log cannot continue it, and the disk may have no room for it beside its replacement
-            self._stores.discard(found.partition, found.replica)
-            store = self._open_store(found.partition, found.replica)
-        is_lost, saved = not store.applied().position, self._context.health_file.saved.get(found.replica, WHOLE)
-        postponed: list[Snapshot] = []
+        else:
+            is_young = (
+                place is None or topology.partition(place.parent) is not None
+            )  # unlisted, or its parent is listed
+            self._recover_full(found, place, origin, is_young=is_young)
 
-        def postpones(snapshot: Snapshot) -> bool:
-            """Splits and repairs need the state, or the knowledge that there is none, from the start."""
-            is_needed = young or saved.is_damaged or place is None or place.split is not None or bool(place.children)
-            is_too_old = snapshot.position < summary.first_position - 1
-            if is_needed or is_too_old or snapshot.manifest.store_bytes <= self._restorable_bytes:
-                self._restorable_bytes -= snapshot.manifest.store_bytes
+    def _recover_full(
+        self, found: RecoveredReplica, place: Partition | None, origin: InitialState, *, is_young: bool
+    ) -> None:
+        ids = found.partition, found.replica
+        health = self._context.health_file.saved.get(found.replica, WHOLE)
+        is_splitting = is_young or place is None or place.split is not None or bool(place.children)
+        # Splits and repairs need the state, or the knowledge that there is none, from the start.
+        start = partial(
+            self._starter.start, found, origin.log.first_position, is_urgent=is_splitting or health.is_damaged
+        )
+        store, plan = start()
+        while (hosted := self._add_if_readable(found, place, origin, store)) is None:
+            if plan.restored is None:
+                store, plan = start()
             else:
-                postponed.append(snapshot)
-            return bool(postponed)
+                health = step(health, Found(Damage.DIVERGED, "its snapshot has damaged rows"))
+                store = self._starter.open(*ids)
+        is_lost = plan.restored is not None or not store.applied().position
+        if plan.cause is Cause.POSTPONED:
+            hosted.store_state = hosted.store_state.wait_for(Cause.POSTPONED)
+            hosted.lose_state()
+        elif hosted.replica.lacks_state and is_young and is_lost and plan.restored is None:
+            _log.info("partition %d gets its first state from its parent or its leader", found.partition)
+        elif hosted.replica.lacks_state:
+            log_lost_state(found.partition, origin.log.first_position)
+        log = hosted.replica.log
+        hosted.set_health(after_restart(health, (log.last_epoch, log.last_position) if is_lost else None))
 
+    def _add_if_readable(
+        self, found: RecoveredReplica, place: Partition | None, origin: InitialState, store: Store
+    ) -> HostedReplica | None:
+        """Add the replica. If its state machine meets damage in the store, set that aside and return None."""
         try:
-            restore_state(
-                self._snapshots,
-                self._stores,
-                found,
-                summary.first_position,
-                store,
-                may_be_new_child=young,
-                postpones=postpones,
-            )
-            hosted = self._add(found.partition, found.replica, place, origin, store)
+            return self._add(found.partition, found.replica, place, origin, store)
         except BaseException as error:
             store.close()
             if not isinstance(error, DAMAGE) or is_of_system(error) or not store.applied().position:
                 raise
-            self._set_aside(found.partition, found.replica, error)
-            if not is_lost:
-                self.recover(found, topology, doubt_seconds)
-                return
-            saved = step(saved, Found(Damage.DIVERGED, f"its snapshot has damaged rows ({error})"))
-            hosted = self._add(
-                found.partition, found.replica, place, origin, self._open_store(found.partition, found.replica)
-            )
-        if postponed:
-            hosted.store_state = hosted.store_state.wait_for(Cause.POSTPONED)
-            hosted.lose_state()
-        log = hosted.replica.log
-        hosted.set_health(after_restart(saved, (log.last_epoch, log.last_position) if is_lost or postponed else None))
+            self._starter.set_aside(found.partition, found.replica, error)
+            return None
 
     def finish_drops(self, orders: Iterable[tuple[int, int]]) -> None:
         """Remove the files of each (partition, replica) whose drop a crash interrupted. Blocks."""
@@ -173,17 +174,6 @@ class Replicas:
 
     def _remove_files(self, partition: int, replica: int) -> None:
         self._snapshots.remove_all(partition, replica)
-        self._stores.retire(partition, replica)
-
-    def _open_store(self, partition: int, replica: int) -> Store:
-        try:
-            return self._stores.open(partition, replica)
-        except StoreBroken as error:
-            self._set_aside(partition, replica, error)
-            return self._stores.open(partition, replica)
-
-    def _set_aside(self, partition: int, replica: int, error: BaseException) -> None:
-        _log.error("the store of partition %d is damaged, and is rebuilt: %s", partition, error)
         self._stores.retire(partition, replica)
 
     # --- from the catalog ---
@@ -353,7 +343,7 @@ class Replicas:
     def _create_store(self, partition: int, replica: int) -> Store:
         existed = self._stores.exists(partition, replica)
         try:
-            return self._open_store(partition, replica)
+            return self._starter.open(partition, replica)
         except (OSError, StoreFull):
             if not existed:
                 self._stores.discard(partition, replica)

@@ -101,11 +101,6 @@ class LmdbRestoration:
             self._store = self._open_store(self._path, False)
             return self._store
 
-    def place(self, into: Store) -> None:
-        """Replace the environment's file."""
-        self.swap(into)
-        self.discard()
-
     def swap(self, into: Store) -> None:
         """Replace the environment's file. The old one stays open, and takes its space, until `discard`."""
         assert self._store is not None, "opened first"

@@ -197,19 +197,15 @@ class Restoration(Protocol):
         """Instead of `decode` and `open`: a store that has applied nothing yet."""
         ...
 
-    def place(self, into: Store) -> None:
+    def swap(self, into: Store) -> None:
         """Install the opened store: `into`, the replica's current store, takes over its contents.
 
         Call it on the store's writer thread, while neither store has a running scan or sync.
         """
         ...
 
-    def swap(self, into: Store) -> None:
-        """As `place`, but the previous contents are freed only by `discard`, which may run in another thread."""
-        ...
-
     def discard(self) -> None:
-        """Give up; the replica's present store stays as it is."""
+        """Free the new store, or after `swap` the previous contents. Any thread may call it, also repeatedly."""
         ...
 
 

@@ -10,6 +10,7 @@ from tests.simulation.recovery.threads import Gate
 from tests.simulation.splits.steps import active, order
 from tests.support.tiers import tiered
 from trizone.storagenode.replicas.health import WHOLE, Damage
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.upkeep import encrypting
 
@@ -18,7 +19,7 @@ FIRST = ("postponed", "repair", "peer", "compaction", "encryption", "child", "pa
 SECOND = ("repair", "peer", "compaction", "encryption", "child", "drop", "stop")
 CASES = [
     *product(FIRST, ["opening"], SECOND),
-    *product(FIRST, ["creating"], ["repair", "drop", "stop"]),
+    *product(FIRST, ["creating", "cleaning"], ["repair", "drop", "stop"]),
 ]
 SAMPLE = [
     ("compaction", "opening", "encryption"),
@@ -64,7 +65,11 @@ class Overlap:
 
     def hold_at(self, step, cause):
         create = "stage" if cause in ("encryption", "child", "parent") else "restore"
-        owner, name = {"creating": (LmdbStores, create), "opening": (LmdbStores, "_open_file")}[step]
+        owner, name = {
+            "creating": (LmdbStores, create),
+            "cleaning": (LmdbStore, "close"),
+            "opening": (LmdbStores, "_open_file"),
+        }[step]
         real = getattr(owner, name)
 
         def gated(*arguments, **options):

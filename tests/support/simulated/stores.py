@@ -26,12 +26,10 @@ class MemoryRestoration:
         """A store that has applied nothing yet."""
         return self._store
 
-    def place(self, into: Store) -> None:
+    def swap(self, into: Store) -> None:
         """Put it in its place."""
         assert isinstance(into, MemoryStore)
         into.take_over(self._store)
-
-    swap = place
 
     def discard(self) -> None:
         """Nothing to do."""

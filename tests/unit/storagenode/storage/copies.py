@@ -33,5 +33,6 @@ def restored(stores: Stores, data: bytes, partition: int = 1, replica: int = 3) 
         restoration.decode(data[at : at + PIECE])()
     store = stores.open(partition, replica)
     restoration.open()
-    restoration.place(store)
+    restoration.swap(store)
+    restoration.discard()
     return store

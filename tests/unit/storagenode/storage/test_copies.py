@@ -60,7 +60,8 @@ def test_a_restored_store_takes_the_place_of_one_in_use(stores: Stores) -> None:
     restoration.decode(data)()
     other = restoration.open()
     fill(other, 20, 10)
-    restoration.place(store)
+    restoration.swap(store)
+    restoration.discard()
     fill(store, 30, 10)
     assert [store.get(b"%06d" % n) is not None for n in (0, 10, 20, 30)] == [True, False, True, True]
     expected = rows(store)

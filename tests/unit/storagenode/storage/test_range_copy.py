@@ -83,7 +83,8 @@ def test_a_staged_half_opens_as_another_partition(tmp_path):
     stores = LmdbStores(LocalDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", time.time)
     parent, staged, child = leader_with(dict.fromkeys("abcdefgh", 2)), stores.stage(20, 21), stores.open(20, 21)
     copied(parent.store, [staged.open_empty(), MemoryStore()])
-    staged.place(child)
+    staged.swap(child)
+    staged.discard()
     child.close()
     child = stores.open(20, 21)
     expected = list(parent.store.scan(b"", MIDDLE))
@@ -96,7 +97,8 @@ def test_a_growing_store_does_not_preallocate_in_the_next_file_of_its_former_nam
     stores = LmdbStores(LocalDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", time.time)
     store, first = stores.open(1, 2), stores.restore(1, 2)
     first.open_empty()
-    first.place(store)
+    first.swap(store)
+    first.discard()
     second = stores.restore(1, 2)
     for name in (b"a", b"b"):
         store.write(WriteBatch(meta={name: bytes(2 << 20)}))
@@ -113,7 +115,8 @@ def test_a_store_opens_while_other_threads_close_deleted_ones_whose_inodes_it_ma
             for number in range(40):
                 staged = stores.stage(partition, 1)
                 staged.open_empty().write(WriteBatch(meta={b"number": bytes([number])}))
-                staged.place(store)
+                staged.swap(store)
+                staged.discard()
             return store.meta(b"number")
 
     with ThreadPoolExecutor(4) as threads:

@@ -93,7 +93,8 @@ def test_a_walk_ends_with_the_store_that_it_was_of(stores: Stores) -> None:
     look = store.walk_slice(begun, 10)
     restoration = stores.restore(1, 2)
     restoration.open_empty()
-    restoration.place(store)
+    restoration.swap(store)
+    restoration.discard()
     look()
     assert begun.void
     assert (store.applied().position, store.row_sum()) == (0, 0)

@@ -12,7 +12,9 @@ import lmdb
 import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
+from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.stores import MemoryStores
+from trizone.cluster.settings import StorageNodeSettings
 from trizone.replication.effects import HardState
 from trizone.replication.log import Log
 from trizone.replication.membership import Membership
@@ -20,10 +22,12 @@ from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
+from trizone.storagenode.replicas.replacing.start import StoreStarter
+from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.lmdb_environment import _lmdb_errors
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_manifest import Manifest
-from trizone.storagenode.storage.snapshot_recovery import log_summary, restore_state
+from trizone.storagenode.storage.snapshot_recovery import log_summary
 from trizone.storagenode.storage.store import Applied, Store, StoreBroken, WriteBatch
 
 PARTITION, REPLICA, OTHER = 7, 901, 902
@@ -74,7 +78,9 @@ def recover(
     if applied:
         store.write(WriteBatch(Applied(applied, 2)))
     summary = log_summary(found)
-    restore_state(folder, stores, found, summary.first_position, store)
+    settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data="data")
+    starter = StoreStarter(stores, folder, DiskSpace(settings, SimulatedDisk(), stores, SimulatedClock()), 0)
+    store, _ = starter.start(found, summary.first_position, is_urgent=True)
     replica = Replica(
         replica=REPLICA,
         membership=Membership((REPLICA, OTHER, 903)),

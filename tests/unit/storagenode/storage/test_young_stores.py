@@ -66,7 +66,8 @@ def test_another_store_takes_its_place(stores, start):
     store, restoration = stores.begin(1, 2), getattr(stores, start)(1, 2)
     put(store, old=b"1")
     put(restoration.open_empty(), new=b"2")
-    restoration.place(store)
+    restoration.swap(store)
+    restoration.discard()
     store.close()
     again = stores.open(1, 2)
     assert keys(again) == [b"new"]

@@ -1,0 +1,83 @@
+"""Opens the stores of a starting node, and executes their plans. All calls block."""
+
+from __future__ import annotations
+
+import logging
+from math import inf
+
+from trizone.storagenode.log.errors import LogBroken, LogCorrupt
+from trizone.storagenode.log.node_log import RecoveredReplica
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.replacer import swap_in
+from trizone.storagenode.replicas.replacing.start_plan import OnDisk, StartPlan, plan_start
+from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder
+from trizone.storagenode.storage.snapshot_recovery import reject_snapshot
+from trizone.storagenode.storage.store import Store, StoreBroken, StoreError, Stores
+
+_log = logging.getLogger(__name__)
+
+
+class StoreStarter:
+    """Restores stores of `budget_bytes` in all, and leaves the others to `upkeep.restoring`."""
+
+    def __init__(self, stores: Stores, folder: SnapshotFolder, space: DiskSpace, budget_bytes: int) -> None:
+        self._stores = stores
+        self._folder = folder
+        self._space = space
+        self._budget_bytes = budget_bytes
+
+    def start(self, found: RecoveredReplica, first_position: int, *, is_urgent: bool) -> tuple[Store, StartPlan]:
+        """Return a replica's store, and the plan that led to it. Raises LogBroken, StoreError, OSError."""
+        ids = found.partition, found.replica
+        store = self.open(*ids)
+        snapshots = tuple(self._folder.all(*ids))
+        on_disk = OnDisk(
+            first_position, found.last_position, found.snapshot_position, store.applied().position, snapshots
+        )
+        plan = plan_start(on_disk, inf if is_urgent else self._budget_bytes)
+        try:
+            if plan.beyond_log:
+                raise LogBroken(
+                    f"the log ends at position {found.last_position} of partition {found.partition}, but position "
+                    f"{plan.beyond_log} was applied, so that the end of the log is lost: {LogCorrupt.REMEDY}"
+                )
+            for snapshot in plan.removed:
+                self._folder.remove(snapshot)
+            if plan.discards_store:
+                store.close()
+                self._stores.discard(*ids)
+                store = self.open(*ids)
+            if plan.restored is not None and plan.cause is Cause.START:
+                self._restore(plan.restored, store)
+        except BaseException:
+            store.close()
+            raise
+        return store, plan
+
+    def open(self, partition: int, replica: int) -> Store:
+        """Open a store, or an empty one in place of a damaged one."""
+        try:
+            return self._stores.open(partition, replica)
+        except StoreBroken as error:
+            self.set_aside(partition, replica, error)
+            return self._stores.open(partition, replica)
+
+    def set_aside(self, partition: int, replica: int, error: BaseException) -> None:
+        """Move a closed, damaged store to the trash."""
+        _log.error("the store of partition %d is damaged, and is rebuilt: %s", partition, error)
+        self._stores.retire(partition, replica)
+
+    def _restore(self, snapshot: Snapshot, store: Store) -> None:
+        self._budget_bytes -= snapshot.manifest.store_bytes
+        try:
+            restoration = self._stores.restore(snapshot.partition, snapshot.replica)
+            try:
+                for chunk in self._folder.chunks(snapshot):
+                    restoration.decode(chunk)()
+                restoration.open()
+                swap_in(self._space, Cause.START, restoration, store)
+            finally:
+                restoration.discard()
+        except (StoreError, OSError) as error:
+            reject_snapshot(self._folder, snapshot, error)

@@ -1,0 +1,49 @@
+"""Decides what a starting node does with one full replica's store and snapshots. Pure."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.sources import Local, Offers, choose_sources
+from trizone.storagenode.storage.snapshot_folder import Snapshot
+
+
+class OnDisk(NamedTuple):
+    """What the start has found of one replica."""
+
+    first_position: int
+    last_position: int
+    recorded_position: int
+    """Of the snapshot that the log records."""
+    store_position: int
+    snapshots: tuple[Snapshot, ...]
+    """The newest comes last."""
+
+
+class StartPlan(NamedTuple):
+    """The steps, in their order."""
+
+    beyond_log: int = 0
+    """A position that was applied, and that the log has lost. The node must then change nothing, and stop."""
+    removed: tuple[Snapshot, ...] = ()
+    """Downloads that were never installed."""
+    discards_store: bool = False
+    """The log cannot continue the store, and the disk may have no room for it beside its replacement."""
+    restored: Snapshot | None = None
+    cause: Cause | None = None
+    """When that snapshot is restored: at the START, or POSTPONED."""
+
+
+def plan_start(found: OnDisk, budget_bytes: float) -> StartPlan:
+    """Plan one replica's start. A restore of more than `budget_bytes` is postponed."""
+    applied = max([found.store_position, *(each.position for each in found.snapshots if each.own)])
+    if applied > found.last_position:
+        return StartPlan(beyond_log=applied)
+    installed = [each for each in found.snapshots if each.is_installed(found.recorded_position)]
+    removed = tuple(each for each in found.snapshots if each not in installed)
+    offers = Offers(found.first_position, found.store_position, installed[-1].position if installed else 0)
+    if choose_sources(offers)[:1] != [Local.SNAPSHOT]:
+        return StartPlan(removed=removed)
+    cause = Cause.START if installed[-1].manifest.store_bytes <= budget_bytes else Cause.POSTPONED
+    return StartPlan(removed=removed, discards_store=found.store_position > 0, restored=installed[-1], cause=cause)
