@@ -13,7 +13,6 @@ import asyncio
 import logging
 from bisect import bisect_right
 from functools import partial
-from math import inf
 from typing import Final
 
 from trizone.dynamo.backoff import Backoff
@@ -96,11 +95,8 @@ class Repairs:
         if hosted.dropped:  # the log has forgotten it too
             return 0
         unapplied = range(hosted.partition.applied.position + 1, hosted.replica.commit + 1)
-        count = bisect_right(
-            unapplied,
-            error.segment,
-            key=lambda position: self._log.segment_needed(hosted.partition_id, position) or inf,
-        )
+        segment_of = partial(self._log.segment_needed, hosted.partition_id)
+        count = bisect_right(unapplied, error.segment, key=lambda position: segment_of(position) or error.segment + 1)
         return unapplied[count - 1] if count else hosted.replica.commit
 
     async def _repair(self, hosted: HostedReplica) -> None:
@@ -252,7 +248,7 @@ class Repairs:
                 break
             await asyncio.sleep(RETRY_INTERVAL_S)
             pause_s -= RETRY_INTERVAL_S
-            if pause_s <= 0 or hosted.replica.role == "leader":
+            if pause_s <= 0 or hosted.replica.leading is not None:
                 return 0.0
             outcomes = await self._ask_peers(hosted)
         return pause_s

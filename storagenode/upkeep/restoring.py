@@ -11,7 +11,7 @@ from functools import partial
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
-from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
+from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, NoRoom, Replacement
 from trizone.storagenode.replicas.replacing.sources import Offers, choose_sources
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
@@ -35,6 +35,8 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
     size = snapshot.manifest.row_bytes or snapshot.manifest.size
     try:
         await parts.replacer.replace(hosted, Replacement(Cause.POSTPONED, build, partial(_awaits, hosted), size))
+    except NoRoom:
+        return False
     except HalfReplaced:
         raise
     except (StoreError, OSError) as error:

@@ -19,6 +19,10 @@ from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import Restoration, Staged, Store, StoreBroken, StoreError, StoreFull
 
 
+class NoRoom(StoreFull):
+    """The new store would take more space than its cause may. No write has failed."""
+
+
 class HalfReplaced(StoreBroken):
     """A replica can go on with neither store. The node must stop, and its next start recovers as after a crash."""
 
@@ -72,7 +76,7 @@ class Replacer:
 
     async def _build_and_swap(self, hosted: HostedReplica, replacement: Replacement) -> bool:
         if replacement.size and not has_room(self._space, replacement.cause, replacement.size):
-            raise StoreFull(f"the disk has no space for a store of {replacement.size} bytes")
+            raise NoRoom(f"the disk has no space for a store of {replacement.size} bytes")
         if (staged := await replacement.build()) is None:
             return False
         try:
