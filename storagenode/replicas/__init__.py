@@ -11,5 +11,5 @@ Invariants:
 - A frame for another cluster or node, or from an outdated incarnation of its sender, never reaches a replica.
 
 Read `hosted.py` first, which is one replica. `registry.py` opens and drops replicas, `flusher.py` writes the log,
-`links.py` and `peers.py` send and receive, and `elections.py` runs the timers.
+`links.py` and `peers.py` send and receive, and `elections.py` runs the timers. `replacing/` replaces their stores.
 """
