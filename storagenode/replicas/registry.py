@@ -317,7 +317,8 @@ class Replicas:
         if (table := topology.table(partition.table)) is not None:
             hosted.want_schema(table)
         self._peers.opened(hosted)
-        if origin.hard_state.epoch and is_being_created(partition, topology):  # a recovered one may have led already
+        # A recovered partition may have had a leader. So may this one, until the roll call rules out an older disk.
+        if origin.hard_state.epoch and is_being_created(partition, topology) and self._peers.admits(hosted):
             hosted.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
         elif founds and partition.preferred_leader in (0, place.replica):
             hosted.perform(hosted.replica.elections.start_election(self._context.clock.boottime()))

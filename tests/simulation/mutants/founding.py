@@ -44,7 +44,11 @@ def mutant(story, symptom="is led twice"):
 @mutant(founding.first_leader_loses_power_before_any_flush)
 def lead_before_the_flush():
     """A founder leads before its log knows of it, so it opens as new once more. The unsynced list is lost too."""
-    with patch.object(Replicas, "_flushed", AsyncMock()), patch.object(LmdbStores, "has_begun", lambda *_: False):
+    with (
+        patch.object(Replicas, "_flushed", AsyncMock()),
+        patch.object(LmdbStores, "has_begun", lambda *_: False),
+        _no_roll_call(),
+    ):
         yield
 
 
@@ -90,7 +94,11 @@ def other_founders_begin_without_a_vote():
 @contextmanager
 def _no_counts():
     """As in the folder of an older release. A count of flushes would reveal the loss too."""
-    with patch.object(FlushCounts, "loss", lambda *_: ""), patch.object(RollCall, "stamp", lambda *_: b""):
+    with (
+        patch.object(FlushCounts, "loss", lambda *_: ""),
+        patch.object(RollCall, "stamp", lambda *_: b""),
+        _no_roll_call(),
+    ):
         yield
 
 
@@ -128,6 +136,11 @@ def active_once_the_first_leader_leads():
 
     with patch("trizone.autoadmin.executor.plan_tables", leading(planner.plan_tables)):
         yield
+
+
+def _no_roll_call():
+    """As with `roll_call_seconds = 0`. The wait would also keep a restarted node from leading."""
+    return patch.object(RollCall, "admits", lambda *_: True)
 
 
 def _catalog_lags():
