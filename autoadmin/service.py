@@ -27,6 +27,7 @@ from trizone.autoadmin.consensus.gathering import Gathering
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.consensus.peers import METHOD as MEMBER_METHOD
 from trizone.autoadmin.consensus.state import StateStore
+from trizone.autoadmin.early_ledger import provide_ledger
 from trizone.autoadmin.events import EventLog
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.foreign_peers import ForeignPeers
@@ -213,6 +214,8 @@ class AutoAdmin:
         self._member.start_work(run_periodically(self._control, self._adoption, self._member.clock, self._periodic))
         self._member.start_work(self.archive.run(self._transport, self._random))
         self._member.start_work(self.archive.check_shared(self._transport, self._random))
+        if not self._settings.ephemeral:
+            self._member.start_work(provide_ledger(self._control, self._tables, self._member.clock))
         if not self._settings.others:
             leading = self._member.tasks.essential(self._until(lambda: self.serving))
             await asyncio.wait([leading])

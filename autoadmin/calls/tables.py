@@ -35,6 +35,7 @@ from trizone.autoadmin.plans.planner import initial_partitions, place_tables
 from trizone.autoadmin.plans.room import TooFewZonesError, absent_nodes, nodes_with_room, without_filling
 from trizone.autoadmin.plans.situation import needing_room
 from trizone.autoadmin.table_keys import TableKeyControl
+from trizone.cluster import ledger
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.convert import record_from_wire, table_to_wire
 from trizone.cluster.catalog.topology import CatalogTable, Topology
@@ -43,7 +44,7 @@ from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.timekeeping.waits import until_may_stamp
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.table import Index, Table, decode_table
+from trizone.dynamo.table import Index, Table, decode_table, encode_table
 
 REPORTS_SECONDS, REPORTS_STEP_SECONDS = 2.0, 0.05
 """How long new partitions wait for enough nodes to report, as these do soon after auto-admin starts or fails over."""
@@ -81,6 +82,11 @@ class Tables:
     async def create(self, message: bytes) -> bytes:
         """Admin/CreateTable. Answers once the table is ACTIVE; still CREATING when that takes too long."""
         return await self._answer(message, self._create)
+
+    async def create_internal(self, table: Table) -> None:
+        """Create one of the cluster's own tables, unless it exists. Raises ApiError, NotLeader and LeadershipLost."""
+        with self._adoption.checked_call(self._control.topology.cluster_id, f"the {table.internal} could not be made"):
+            await self._create(admin_pb2.TableRequest(definition=encode_table(table)))
 
     async def update(self, message: bytes) -> bytes:
         """Admin/UpdateTable."""
@@ -168,9 +174,11 @@ class Tables:
         return place_tables(catalog.topology, nodes, counts, self._settings.leaders, absent)
 
     async def _until_active(self, made: Table) -> None:
+        """Wait for a new table, and for the ledger if that is newer still, so that the cluster is whole afterwards."""
+
         def decided(topology: Topology) -> bool:
-            table = topology.table(made.id)
-            return table is None or table.status == "ACTIVE"
+            tables = topology.table(made.id), topology.internal_table(ledger.PURPOSE)
+            return all(table.status == "ACTIVE" for table in tables if table is not None and table.id >= made.id)
 
         try:
             async with asyncio.timeout(self._settings.create_timeout):

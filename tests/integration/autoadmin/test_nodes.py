@@ -36,8 +36,8 @@ async def test_all_nodes_are_listed_with_what_they_hold(world: World) -> None:
     reply = await _ask(world)
     assert [state.node.name for state in reply.nodes] == ["a1", "a9", "b1", "c1"]
     assert [state.state for state in reply.nodes] == ["live"] * 4
-    assert [state.replicas for state in reply.nodes if state.node.zone != "a"] == [3, 3]
-    assert sum(state.leaders for state in reply.nodes) == 3
+    assert [state.replicas for state in reply.nodes if state.node.zone != "a"] == [6, 6]  # the ledger has three too
+    assert sum(state.leaders for state in reply.nodes) == 6
 
 
 async def test_a_node_is_drained_and_undrained(world: World) -> None:
@@ -51,7 +51,7 @@ async def test_a_node_is_drained_and_undrained(world: World) -> None:
 async def test_an_impossible_node_command_gets_an_error(world: World) -> None:
     described(await world.call("CreateTable", "orders", sample_table()))
     note = (await _ask(world, "b1", admin_pb2.NodeRequest.DRAIN)).note
-    assert note == "Zone b has no other node: until it has one, 3 partitions will have two replicas in one zone."
+    assert note == "Zone b has no other node: until it has one, 6 partitions will have two replicas in one zone."
     await _ask(world, "b1", admin_pb2.NodeRequest.UNDRAIN)
     await world.nodes[3].close()
     await until(lambda: world.admin.live_nodes == 3)

@@ -124,7 +124,7 @@ async def test_a_refresh_gives_what_the_caller_lacks(world: World) -> None:
     answer = await world.client.call(ADDRESS, "Admin/Refresh", request.SerializeToString(), 5)
     update = common_pb2.CatalogUpdate.FromString(answer)
     assert update.from_version == before.version
-    assert [record.name for record in update.tables] == ["orders"]
+    assert [record.name for record in update.tables] == ["orders", ""]  # and the ledger
     assert len(update.nodes) == 0
 
 
@@ -135,8 +135,8 @@ async def test_a_restarted_auto_admin_knows_what_it_knew(world: World) -> None:
     await world.restart()
     assert world.admin.topology.full() == before
     status = await world.status()
-    assert [record.name for record in status.catalog.tables] == ["orders"]
-    assert described(await world.call("CreateTable", "more", sample_table("more"))).id == 2
+    assert [record.name for record in status.catalog.tables] == ["orders", ""]  # and the ledger
+    assert described(await world.call("CreateTable", "more", sample_table("more"))).id == 3
 
 
 def _led_by(topology: Topology) -> bool:

@@ -14,7 +14,7 @@ from tests.support.samples.autoadmin import sample_table
 from trizone.autoadmin.catalog import size_limit
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.plans.view import SILENT_SECONDS
-from trizone.cluster.catalog.topology import PartitionState, Topology
+from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.dynamo.table import Index, KeySchema
 
 
@@ -31,8 +31,13 @@ def _creating(topology: Topology) -> bool:
     return table is not None and table.status == "CREATING"
 
 
+def _beside_the_ledger(topology: Topology) -> list[Partition]:
+    ledger = topology.internal_table("ledger")
+    return [each for each in topology.partitions.values() if ledger is None or each.table != ledger.id]
+
+
 def _nothing_left(topology: Topology) -> bool:
-    return not topology.tables and not topology.partitions
+    return all(each.table.internal for each in topology.tables.values()) and not _beside_the_ledger(topology)
 
 
 async def test_a_created_table_is_led_everywhere_when_it_is_answered(world: World) -> None:
@@ -45,7 +50,7 @@ async def test_a_created_table_is_led_everywhere_when_it_is_answered(world: Worl
     for node in world.nodes:
         await node.view.until(lambda topology: topology.version >= reply.version)
         assert node.view.topology.table(table.id) == table
-        assert len([each for each in node.view.topology.partitions.values() if each.replica_on(node.place.id)]) == 3
+        assert len([each for each in _beside_the_ledger(node.view.topology) if each.replica_on(node.place.id)]) == 3
 
 
 async def test_a_creation_waits_for_the_last_leader(world: World) -> None:
@@ -83,7 +88,7 @@ async def test_of_two_creations_of_one_name_one_wins(world: World) -> None:
     errors = [reply.error_message for reply in replies if reply.error_type]
     assert len(errors) == 4
     assert all(error.endswith(("already exists: orders", "is being created: orders")) for error in errors)
-    assert len(world.admin.topology.partitions) == 3
+    assert len(_beside_the_ledger(world.admin.topology)) == 3
 
 
 async def test_an_unfinished_creation_goes_on_after_a_restart(world: World) -> None:
@@ -172,12 +177,12 @@ async def test_an_unfinished_deletion_goes_on_after_a_restart(world: World) -> N
     slow = {world.nodes[0].place.id}
     await world.nodes[0].view.until(
         lambda topology: all(
-            {place.node for place in partition.replicas} == slow for partition in topology.partitions.values()
+            {place.node for place in partition.replicas} == slow for partition in _beside_the_ledger(topology)
         )
     )
     await world.kill()
     await world.restart()
-    assert len(world.admin.topology.partitions) == 3
+    assert len(_beside_the_ledger(world.admin.topology)) == 3
     world.nodes[0].drops = True
     await world.nodes[0].report()
     for node in world.nodes:

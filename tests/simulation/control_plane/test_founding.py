@@ -96,7 +96,7 @@ def test_many_new_replicas_open_in_turns():
 
         with patch.object(registry, "OPENS_PER_TURN", 3), patch.object(registry.Replicas, "_add", add):
             world.cluster.start()
-            await until(world, lambda: sum(turns) == 12)
+            await until(world, lambda: sum(turns) == 13)  # with the ledger
         assert max(turns) <= 3
 
     assert run_founding(1, story) == []

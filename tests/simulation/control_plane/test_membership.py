@@ -63,6 +63,10 @@ def test_nodes_crash_while_replicas_move(power_lost: bool) -> None:
     run((2, 2, 2), story, seed=3)
 
 
+ALL_FULL = [3] * 6
+"""The table and the ledger have three partitions each."""
+
+
 def full_voters(made: MovingCluster) -> list[int]:
     """How many replicas with their state vote in each partition, as their leaders know and their nodes hold them."""
     here = [hosted for member in made.cluster.nodes for hosted in made.hosted(member.name)]
@@ -85,7 +89,7 @@ def test_a_lost_nodes_replicas_are_made_anew(restarts: bool) -> None:
             await at.crash()
             at.start()
         await made.write(50)
-        assert await made.cluster.until(lambda: full_voters(made) == [3, 3, 3], MOVE_SECONDS), made.told()
+        assert await made.cluster.until(lambda: full_voters(made) == ALL_FULL, MOVE_SECONDS), made.told()
         assert await made.cluster.until(lambda: not log_replicas(made), MOVE_SECONDS), made.told()
         await made.right()
 
@@ -123,7 +127,7 @@ def test_full_replicas_take_the_node_of_log_replicas_when_the_other_spare_node_i
         ]
         await next(member for member in spares if stand_in not in made.hosted(member.name)).crash()
         await made.write(50)
-        assert await made.cluster.until(lambda: full_voters(made) == [3, 3, 3], MOVE_SECONDS), made.told()
+        assert await made.cluster.until(lambda: full_voters(made) == ALL_FULL, MOVE_SECONDS), made.told()
         await made.check_items()
         made.cluster.start()
         await made.right()
@@ -165,10 +169,10 @@ def test_a_node_with_an_empty_disk_fills_itself() -> None:
         member.lose_disk()
         member.start()
         await made.write(100)
-        assert await made.cluster.until(lambda: full_voters(made) == [3, 3, 3], MOVE_SECONDS), made.told()
+        assert await made.cluster.until(lambda: full_voters(made) == ALL_FULL, MOVE_SECONDS), made.told()
         await made.right()
         after = {hosted.replica.replica for hosted in made.hosted("node-c")}
-        assert len(after) == 3
+        assert len(after) == len(ALL_FULL)
         assert not after & before
 
     run((1, 1, 1), story, seed=6)

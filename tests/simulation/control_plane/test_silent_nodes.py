@@ -70,7 +70,7 @@ def test_a_log_replica_stands_in_for_an_idle_follower():
         await asyncio.sleep(10)
         await stand_in(made, next(m.name for m in made.cluster.nodes if m.zone.endswith("b") and not m.leads))
 
-    run((1, 3, 1), story, seed=1)
+    run((1, 5, 1), story, seed=1)
 
 
 @pytest.mark.slow

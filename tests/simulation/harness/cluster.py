@@ -17,6 +17,8 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from msgspec.structs import replace
+
 from tests.simulation.harness.agreed_log import AgreedLog
 from tests.simulation.harness.keys import SimulatedKeys
 from tests.simulation.harness.network import SimulatedNetwork, SimulatedTransport
@@ -348,7 +350,7 @@ class AutoAdminMember(Member):
         executor = SimulatedExecutor(Random(self._random.getrandbits(62)))
         ring = self._cluster.keys.ring(self.name, self.clock)
         self.service = AutoAdmin(
-            self._settings,
+            replace(self._settings, ephemeral=self._cluster.is_lazy),
             self._state,
             transport,
             executor,
