@@ -22,7 +22,8 @@ def damage_snapshots(made: SnapshotCluster, name: str) -> None:
     node = made.node(name)
     for file in node.disk.list("data/snapshots"):
         if file.endswith(".data"):
-            node.disk.flip_bit(f"data/snapshots/{file}", 1000)
+            path = f"data/snapshots/{file}"
+            node.disk.flip_bit(path, min(1000, node.disk.size_of(path) - 1))
 
 
 MANY = 400

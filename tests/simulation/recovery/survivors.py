@@ -97,8 +97,10 @@ class Scene:
         await world.start()
         if kind == "child":
             await world.write(KEYS, keys=KEYS)
-            await split(world, active(world)[0])
-            await self.until(lambda: all(len(each.hosted_all()) == 2 for each in self.cluster.nodes))
+            (parent,) = active(world)
+            await split(world, parent)
+            await self.until(lambda: not any(each.node.hosted(parent.id) for each in self.cluster.nodes))
+            await world.settle()
         self.partition = active(world)[0].id
         members = [each for each in self.cluster.nodes if self.hosted(each)]
         if kind == "log replica":
@@ -229,11 +231,12 @@ class Scene:
             member._forget_stores()
 
     def serves(self):
-        """Return whether each partition has a serving leader, and no replica is damaged or lacks its state."""
-        replicas = self.x.hosted_all() + self.y.hosted_all()
+        """Return whether the table is served, and no replica is damaged or lacks its state."""
+        partitions = [each.id for each in active(self.world)]
+        replicas = [each for each in self.x.hosted_all() + self.y.hosted_all() if each.partition_id in partitions]
         if any(each.health.is_damaged or each.replica.lacks_state for each in replicas):
             return False
-        return sum(each.serving for each in replicas) == len(active(self.world))
+        return sum(each.serving for each in replicas) == len(partitions) > 0
 
     def check_commits(self):
         for replica in (self.hosted(self.x).replica, self.hosted(self.y).replica):

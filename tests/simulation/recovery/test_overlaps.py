@@ -120,11 +120,18 @@ class Overlap:
     def files(self):
         return sorted(path.name for path in self.member.folder.glob("partitions*/**/*.mdb"))
 
+    def is_gone(self):
+        others = [each for each in self.member.hosted_all() if each.table_id != self.partition.table]
+        kept = {f"{each.partition_id:016x}-{each.replica.replica:016x}" for each in others}
+        return {path.name for path in self.member.folder.glob("partitions*/*")} <= kept
+
     def is_done(self):
         replicas = [hosted for member in self.world.cluster.nodes for hosted in member.hosted_all()]
         are_ready = all(each.health is WHOLE and each.store.encrypted >= self.may_encrypt for each in replicas)
         count = 2 if self.is_splitting else 1
-        return are_ready and len(replicas) == 3 * count and self.files() == sorted(["data.mdb", "lock.mdb"] * count)
+        of_table = [each for each in replicas if each.table_id == self.partition.table]  # a split brings the ledger
+        files = sorted(["data.mdb", "lock.mdb"] * len(self.member.hosted_all()))
+        return are_ready and len(of_table) == 3 * count and self.files() == files
 
 
 @pytest.mark.parametrize("case", tiered(extended=SAMPLE, slow=CASES), ids="-".join)
@@ -145,7 +152,7 @@ def test_both_end_with_equal_replicas_and_no_leftovers(monkeypatch, case):
             overlap.gate.open()
         await asyncio.sleep(1)
         if second == "drop":
-            await overlap.until(lambda: not list(overlap.member.folder.glob("partitions*/*")))
+            await overlap.until(overlap.is_gone)
             assert not overlap.member.disk.list("data/snapshots")
         else:
             await world.write(3, keys=KEYS)
