@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from errno import ENOSPC
 from functools import partial
+from pathlib import Path
 from typing import Any, Final, NamedTuple
 from unittest.mock import patch
 
@@ -73,7 +74,9 @@ class DiskCalls:
         """An environment that outlived its process would crash on the files that a power cut leaves."""
         self._before_lmdb("open")
         environment = open_(path, **options)
-        self._machines[current_process().name].open_files.callback(environment.close)
+        for node in self._cluster.nodes:  # by its path, since a fault that writes a row may open it too
+            if node.folder is not None and Path(path).is_relative_to(node.folder):
+                node.open_files.callback(environment.close)
         return _FailingEnvironment(environment, self._before_lmdb)
 
     def _before_lmdb(self, operation: str) -> None:
