@@ -68,9 +68,10 @@ def test_a_log_replica_stands_in_for_an_idle_follower():
 
     async def story(made):
         await asyncio.sleep(10)
-        await stand_in(made, next(m.name for m in made.cluster.nodes if m.zone.endswith("b") and not m.leads))
+        followers = [each for each in made.cluster.nodes if each.hosted_all() and not each.leads]
+        await stand_in(made, next(each.name for each in followers if each.zone.endswith("b")))
 
-    run((1, 5, 1), story, seed=1)
+    run((1, 7, 1), story, seed=1)
 
 
 @pytest.mark.slow

@@ -19,9 +19,9 @@ from trizone.cluster.system.watchdog import watchdog
 def hold_the_interpreter():
     ctypes.PyDLL(None).sleep(100)
 
-def compute_until_told():
-    os.set_blocking(0, False)
-    while not sys.stdin.buffer.raw.read(1):
+def compute(limits=3):
+    end = time.monotonic() + limits * {limit_s}
+    while time.monotonic() < end:
         pass
 
 async def main():
@@ -52,7 +52,7 @@ def service(statement, limit_s=LIMIT_S, prefix=()):
         "hold_the_interpreter()",
         pytest.param("await asyncio.to_thread(hold_the_interpreter)", marks=pytest.mark.extended),
         pytest.param("threading.Event().wait()", marks=pytest.mark.extended),
-        pytest.param("compute_until_told()", marks=pytest.mark.slow),
+        pytest.param("compute(limits=1000)", marks=pytest.mark.slow),
     ],
 )
 def test_a_hung_process_ends_and_shows_where_it_hung(statement):
@@ -78,14 +78,12 @@ def test_the_first_process_of_a_container_ends_too():
     ("statement", "limit_s"),
     [
         ("await asyncio.to_thread(input)", LIMIT_S),
-        ("compute_until_told()", LIMIT_S),
-        ("worker = threading.Thread(target=compute_until_told); worker.start(); worker.join()", LIMIT_S),
         ("os.kill(os.getpid(), signal.SIGSTOP); await asyncio.to_thread(input)", LIMIT_S),
         ("import pdb; pdb.set_trace()", LIMIT_S),
         ("print('x' * 1_000_000, file=sys.stderr)", LIMIT_S),
         ("input()", 0),
     ],
-    ids=["idle", "slow", "waits for a slow thread", "stopped", "debugged", "its log is not read", "turned off"],
+    ids=["idle", "stopped", "debugged", "its log is not read", "turned off"],
 )
 def test_a_process_that_does_not_hang_outlives_one_with_twice_its_limit(statement, limit_s):
     with service(statement, limit_s) as process:
@@ -94,6 +92,15 @@ def test_a_process_that_does_not_hang_outlives_one_with_twice_its_limit(statemen
         process.send_signal(signal.SIGCONT)
         process.communicate("continue\n", 60)
         assert process.returncode == 0
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "statement", ["compute()", "(worker := threading.Thread(target=compute)).start(); worker.join()"]
+)
+def test_a_process_may_compute_for_longer_than_the_limit(statement):
+    with service(statement) as process:
+        assert process.wait(60) == 0
 
 
 def test_the_watchdog_ends_with_a_killed_service():
