@@ -10,7 +10,7 @@ from contextlib import closing
 from trizone.autoadmin.consensus.state import LmdbState, StateError
 from trizone.autoadmin.fault_controller import FaultController
 from trizone.autoadmin.launcher_client import LauncherClient
-from trizone.autoadmin.metrics import AutoAdminMetrics
+from trizone.autoadmin.metrics import AutoAdminMetrics, FaultMetrics
 from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.clients.roll_call import report_failure
 from trizone.cluster.faults.agent import FaultAgent
@@ -63,6 +63,7 @@ async def _serve_from(
     try:
         await service.start(faults.handlers if settings.faults == "on" else None)
         registry.register(AutoAdminMetrics(service))
+        registry.register(FaultMetrics(faults))
         registry.register(ClockMetrics(settings.region, service.time_keeper.state))
         await status.start(settings.metrics_listen)
         _log.info("auto-admin serves at %s", service.address, extra={"metrics": status.address})

@@ -47,6 +47,8 @@ ACTIVE_MAX: Final = 100
 LEASES_MAX: Final = 100
 ENDED_MAX: Final = 1_000
 """Ended faults are kept so that tests can read their hits."""
+RECENT_S: Final = 10.0
+"""Two scrapes of Prometheus, which would otherwise miss a short fault."""
 CONNECT_TIMEOUT_S: Final = 2.0
 ACKNOWLEDGE_TIMEOUT_S: Final = 10.0
 NODE_START_TIMEOUT_S: Final = 30.0
@@ -65,6 +67,7 @@ class _FaultEntry:
     fault: Fault
     lease: str = ""
     hits: int = 0
+    recent_until: float = 0.0
     ends_at: float | None = None
     timer: asyncio.TimerHandle | None = None
 
@@ -124,6 +127,12 @@ class FaultController:
     def is_unused(self) -> bool:
         """Whether no fault was ever set or cleared."""
         return not self._state.version
+
+    def recent_faults(self) -> list[Fault]:
+        """Return the faults that are active, or began within `RECENT_S`."""
+        now = self._clock.boottime()
+        ended = (entry for entry in self._ended.values() if now < entry.recent_until)
+        return [entry.fault for entry in (*self._active.values(), *ended)]
 
     async def close(self) -> None:
         """Cancel the timers, so that no node starts while the cluster stops."""
@@ -259,6 +268,7 @@ class FaultController:
         except FaultError:
             self._expire(entry.id)
             raise
+        entry.recent_until = self._clock.boottime() + RECENT_S
         # A restart has killed its node by now. It also ends the faults that keep it down: under a lease, only its own.
         if fault.kind == "restart":
             stops = [each for each in self._active.values() if each.fault.kind in ("kill", "freeze")]

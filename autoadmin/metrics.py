@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from trizone.autoadmin.fault_controller import FaultController
 from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.catalog.splits import SPLIT_CAUSES, split_summary
 from trizone.cluster.catalog.topology import PartitionState
@@ -57,6 +58,7 @@ class AutoAdminMetrics(Collector):
         yield from self._splits()
         if self._service.serving:
             yield from self._health()
+            yield self._nodes()
             yield self._hottest_keys()
             yield from self._encryption()
         if (archive := self._service.archive.status()) is not None:
@@ -66,6 +68,19 @@ class AutoAdminMetrics(Collector):
             yield _gauge("archive_lag_seconds", "The age of the oldest change that it may lack.", archive.lag_seconds)
             yield _gauge("archive_damaged_objects", "Its objects that failed their checks.", archive.damaged)
             yield _gauge("archive_problems", "Its problems that the status shows.", len(archive.problems))
+
+    def _nodes(self) -> GaugeMetricFamily:
+        """One series for each name, which a node with an emptied disk shares with its predecessor."""
+        family = GaugeMetricFamily(
+            "trizone_autoadmin_node_heard",
+            "For each storage node in the catalog: 1, or 0 while it is silent.",
+            labels=("name", "zone"),
+        )
+        nodes, silent = self._service.topology.nodes.values(), self._service.silent_nodes
+        heard = {(node.name, node.zone) for node in nodes if node.id not in silent}
+        for labels in sorted({(node.name, node.zone) for node in nodes}):
+            family.add_metric(labels, labels in heard)
+        return family
 
     def _hottest_keys(self) -> GaugeMetricFamily:
         family = GaugeMetricFamily(
@@ -116,6 +131,25 @@ class AutoAdminMetrics(Collector):
         yield _gauge(
             "nodes_filling", "Storage nodes whose disks are so full that replicas should leave.", now.nodes_filling
         )
+
+
+class FaultMetrics(Collector):
+    """Names the injected faults, without the keys of items."""
+
+    def __init__(self, controller: FaultController) -> None:
+        self._controller = controller
+
+    def collect(self) -> Iterable[Metric]:
+        """The metric families."""
+        family = GaugeMetricFamily(
+            "trizone_autoadmin_fault_injected",
+            "1 while a fault is active or has just begun.",
+            labels=("kind", "target"),
+        )
+        faults = self._controller.recent_faults()
+        for labels in {(each.kind, each.node or each.zone or each.process or each.table or "") for each in faults}:
+            family.add_metric(labels, 1)
+        yield family
 
 
 def _gauge(name: str, help: str, value: float) -> GaugeMetricFamily:  # noqa: A002

@@ -164,6 +164,11 @@ class AutoAdmin:
         return len(self._control.live())
 
     @property
+    def silent_nodes(self) -> frozenset[int]:
+        """Storage nodes that neither auto-admin nor another node hears."""
+        return frozenset(self._control.situation().health.silent)
+
+    @property
     def summary(self) -> Summary:
         """Health counts of partitions and nodes."""
         return summary(self._control.situation())

@@ -2,10 +2,13 @@
 global:
   scrape_interval: 5s
   evaluation_interval: 5s
+  external_labels:
+    runbook: ${RUNBOOK_URL} # compose.yaml sets it
 
 rule_files: ["*rules*.yml"]
 
 alerting:
+  alert_relabel_configs: [{ action: labeldrop, regex: runbook }]
   alertmanagers:
     - static_configs: [{ targets: ["alertmanager:9093"] }]
 

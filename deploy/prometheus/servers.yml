@@ -3,10 +3,13 @@
 global:
   scrape_interval: 5s
   evaluation_interval: 5s
+  external_labels:
+    runbook: https://docs.example.com/using/troubleshooting.html # where you publish `make docs`
 
 rule_files: [trizone.rules.yml]
 
 alerting:
+  alert_relabel_configs: [{ action: labeldrop, regex: runbook }]
   alertmanagers:
     - static_configs: [{ targets: ["localhost:9093"] }]
 

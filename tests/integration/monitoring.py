@@ -8,10 +8,9 @@ import shutil
 import socket
 import subprocess
 import threading
-import urllib.parse
 import urllib.request
 import uuid
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -23,6 +22,8 @@ from tests.support.launching import eventually, status_of
 from trizone.local.ports import HOST
 
 PROMETHEUS = shutil.which("prometheus")
+RULES = Path(__file__).parents[2] / "deploy" / "prometheus" / "trizone.rules.yml"
+SCRAPE_S = 2
 TABLE = "orders"
 
 
@@ -35,18 +36,30 @@ def targets_of(*folders: Path) -> dict[str, list[str]]:
     return found
 
 
+def discover(folder: Path, targets: dict[str, list[str]]) -> None:
+    """Set the targets of the Prometheus in this folder."""
+    for role, addresses in targets.items():
+        draft = folder / "draft"
+        draft.write_text(json.dumps([{"targets": addresses}]))
+        draft.replace(folder / f"{role}.json")
+
+
 @contextmanager
 def scraping(folder: Path, targets: dict[str, list[str]]) -> Iterator[str]:
-    """Prometheus's address, while it scrapes these targets every second."""
+    """Prometheus's address, while it scrapes these targets and evaluates the rules."""
     assert PROMETHEUS is not None
-    jobs = [{"job_name": role, "static_configs": [{"targets": each}]} for role, each in targets.items()]
+    folder.mkdir(exist_ok=True)
+    discover(folder, targets)
+    jobs = [{"job_name": role, "file_sd_configs": [{"files": [f"{role}.json"]}]} for role in targets]
+    intervals = {"scrape_interval": f"{SCRAPE_S}s", "evaluation_interval": f"{SCRAPE_S}s"}
     configuration = folder / "prometheus.yml"
-    configuration.write_text(json.dumps({"global": {"scrape_interval": "1s"}, "scrape_configs": jobs}))
+    configuration.write_text(json.dumps({"global": intervals, "rule_files": [str(RULES)], "scrape_configs": jobs}))
     address = f"{HOST}:{_free_port()}"
     arguments = (
         f"--config.file={configuration}",
         f"--storage.tsdb.path={folder}/data",
         f"--web.listen-address={address}",
+        "--scrape.discovery-reload-interval=500ms",
     )
     process = subprocess.Popen([PROMETHEUS, *arguments], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
@@ -70,15 +83,6 @@ def _answers(address: str) -> bool:
             return bool(answer.status == 200)
     except OSError:
         return False
-
-
-def values_of(address: str, expression: str) -> list[float]:
-    """The values of an expression now, one for each series; those that are no numbers are left out."""
-    query = urllib.parse.urlencode({"query": expression})
-    with urllib.request.urlopen(f"http://{address}/api/v1/query?{query}", timeout=10) as answer:
-        result = json.load(answer)["data"]["result"]
-    values = [float(series["value"][1]) for series in result]
-    return [value for value in values if value == value]
 
 
 def names_known_to(address: str) -> set[str]:
@@ -150,16 +154,3 @@ def _ask(client: Any, stop: threading.Event) -> None:
         client.transact_write_items(TransactItems=writes)
         with contextlib.suppress(client.exceptions.ConditionalCheckFailedException):
             client.put_item(TableName=TABLE, Item=item, ConditionExpression="attribute_exists(nothing)")
-
-
-def expressions_of(dashboards: Iterable[Path]) -> list[tuple[str, str]]:
-    """(panel, expression) of all dashboards, with what Grafana fills in filled in."""
-    found = []
-    for path in dashboards:
-        for panel in json.loads(path.read_text())["panels"]:
-            for target in panel.get("targets", ()):
-                expression = target["expr"].replace("$__rate_interval", "8s")
-                for variable in ("$table", "$index", "$partition", "$instance"):
-                    expression = expression.replace(variable, ".*")
-                found.append((f"{path.stem}: {panel['title']}", expression))
-    return found

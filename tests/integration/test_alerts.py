@@ -81,4 +81,4 @@ def test_every_alert_has_both_tests_and_a_section_of_the_troubleshooting_guide()
     sections = re.findall(r"^### (\w+)$", guide, re.MULTILINE)
     assert sections == ALERTS
     for alert in ALERTS:
-        assert f"runbook_url: docs/using/troubleshooting.md#{alert.lower()}\n" in RULES.read_text()
+        assert f"runbook_url: https://docs.example.com/runbook#{alert.lower()}\n" in TESTS.read_text()

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import json
+import math
 import re
+import time
 from contextlib import closing
 from pathlib import Path
 
@@ -15,16 +18,16 @@ from tests.integration.monitoring import (
     PROMETHEUS,
     TABLE,
     client_of,
-    expressions_of,
     load,
     make_table,
     names_known_to,
     scraping,
     targets_of,
-    values_of,
 )
 from tests.support.invoke_server import InvokeServer
 from tests.support.launching import eventually, running, status_of
+from tools.dashboards.model import UNKNOWN
+from tools.dashboards.viewer import DashboardViewer, PanelSeries
 from trizone.client.mappings import MappingClient
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
@@ -32,8 +35,13 @@ from trizone.faults import Faults
 
 ROOT = Path(__file__).parents[2]
 DASHBOARDS = sorted((ROOT / "deploy" / "grafana" / "dashboards").glob("*.json"))
+PANELS = [panel for path in DASHBOARDS for panel in json.loads(path.read_text())["panels"]]
 WAIT_S = 90.0
 EAST, WEST, THIRD = REGIONS = ("us-east-1", "eu-west-1", "us-west-2")
+
+
+def has_data(series: list[PanelSeries]) -> bool:
+    return any(not math.isnan(value) and value != UNKNOWN for each in series for value in each.points.values())
 
 
 def metrics_named_in_the_docs() -> set[str]:
@@ -68,18 +76,32 @@ def test_every_panel_has_data(tmp_path: Path) -> None:
             Faults(client.meta.endpoint_url, ("any", "any")).add(kind, next=1)
         with pytest.raises(client.exceptions.TransactionConflictException):
             client.delete_item(TableName=TABLE, Key={"pk": {"S": "a"}})
+        Faults(client.meta.endpoint_url, ("any", "any")).add("throttle", operation="Scan")
         client.update_table(TableName=TABLE, ReplicaUpdates=[{"Create": {"RegionName": WEST}}])
         strong = {"MultiRegionConsistency": "STRONG", "GlobalTableWitnessUpdates": [{"Create": {"RegionName": THIRD}}]}
         client.update_table(TableName=create_table(client), ReplicaUpdates=[{"Create": {"RegionName": WEST}}], **strong)
         with scraping(tmp_path, targets_of(data / EAST, data / WEST)) as prometheus, load(client):
-            missing = expressions_of(DASHBOARDS)
+            missing = [(panel["title"], target) for panel in PANELS for target in panel.get("targets", ())]
+
+            def viewer() -> DashboardViewer:
+                return DashboardViewer(f"http://{prometheus}", time.time(), seconds=0)
 
             def all_have_data() -> bool:
-                missing[:] = [each for each in missing if not values_of(prometheus, each[1])]
+                while missing and has_data(viewer().series(missing[-1][1])):
+                    missing.pop()
                 return not missing
 
             try:
                 eventually(all_have_data, WAIT_S)
             except AssertionError:
-                pytest.fail("no data for:\n" + "\n".join(f"{panel}: {expression}" for panel, expression in missing))
+                pytest.fail(f"no data for {[each for each in missing if not has_data(viewer().series(each[1]))]}")
             assert not metrics_named_in_the_docs() - names_known_to(prometheus)
+            for panel in PANELS:
+                names = [each.name for target in panel.get("targets", ()) for each in viewer().series(target)]
+                assert all(names), panel["title"]
+                assert len(set(names)) == len(names), (panel["title"], names)
+                assert not [name for name in names if re.search(r"(?<! at )127\.0\.0\.1", name)], panel["title"]
+                if panel["title"] == "Requests":
+                    assert len(names) < 30
+            nodes = next(each for each in PANELS if each["title"] == "Storage nodes" and each["type"] == "stat")
+            eventually(lambda: viewer().tiles(nodes) == {f"{each}: 3 of 3": (1, "green") for each in (EAST, WEST)})

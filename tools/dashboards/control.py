@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tools.dashboards.model import Board, Panel, Query
+from tools.dashboards.model import Board, Panel, Query, by_process, by_region
 
 _LINK = "{{table}} to {{receiving_region}}"
 _JOURNAL = "{{table}} in {{region}}"
@@ -57,11 +57,10 @@ REGIONS = Board(
                     "",
                     (
                         Query(
-                            "sum by (receiving_region) (trizone_region_unreachable) or vector(0)",
-                            "{{receiving_region}}",
+                            "sum by (receiving_region) (trizone_region_unreachable) or on () vector(0)",
+                            "unreachable {{receiving_region}}",
                         ),
                     ),
-                    good_below=1,
                 ),
             ),
         ),
@@ -139,48 +138,48 @@ CONTROL = Board(
                 Panel(
                     "Leads",
                     "1 on one member. Without it no table can be made; reads and writes go on.",
-                    (Query("trizone_autoadmin_leads", "{{instance}}"),),
+                    (by_process("trizone_autoadmin_leads"),),
                 ),
-                Panel("Members that vote", "", (Query("max(trizone_autoadmin_members)", "members"),), single=True),
+                Panel("Members that vote", "", (by_region("trizone_autoadmin_members"),)),
                 Panel(
                     "Catalog version",
                     "Of every process; they are equal but for moments.",
                     (
-                        Query("trizone_autoadmin_catalog_version", "auto-admin {{instance}}"),
-                        Query("trizone_router_catalog_version", "router {{instance}}"),
-                        Query("trizone_storagenode_catalog_version", "node {{instance}}"),
+                        by_process("trizone_autoadmin_catalog_version"),
+                        by_process("trizone_router_catalog_version"),
+                        by_process("trizone_storagenode_catalog_version"),
                     ),
                 ),
                 Panel(
                     "Storage nodes",
                     "Known, and reporting.",
                     (
-                        Query("max(trizone_autoadmin_nodes_known)", "known"),
-                        Query("max(trizone_autoadmin_nodes_live)", "live"),
+                        by_region("trizone_autoadmin_nodes_known", "known"),
+                        by_region("trizone_autoadmin_nodes_live", "live"),
                     ),
                 ),
-                Panel("Routers that watch", "", (Query("max(trizone_autoadmin_routers_watching)", "routers"),)),
+                Panel("Routers that watch", "", (by_region("trizone_autoadmin_routers_watching", "routers"),)),
                 Panel(
                     "Tables and partitions",
                     "",
                     (
-                        Query("max(trizone_autoadmin_tables)", "tables"),
-                        Query("max(trizone_autoadmin_partitions)", "partitions"),
-                        Query("max(trizone_autoadmin_tables_creating)", "tables being created"),
+                        by_region("trizone_autoadmin_tables", "tables"),
+                        by_region("trizone_autoadmin_partitions", "partitions"),
+                        by_region("trizone_autoadmin_tables_creating", "tables being created"),
                     ),
                 ),
                 Panel(
                     "Splits by cause",
                     "Completed since the cluster was created.",
-                    (Query("max by (cause) (trizone_autoadmin_splits_total)", "{{cause}}"),),
+                    (by_region("trizone_autoadmin_splits_total", "{{cause}}"),),
                 ),
                 Panel(
                     "Partitions in a split",
                     "trizone status says why a hot partition does not split.",
                     (
-                        Query("max(trizone_autoadmin_partitions_splitting)", "splitting"),
-                        Query("max(trizone_autoadmin_partitions_sealed)", "sealed"),
-                        Query("max(trizone_autoadmin_partitions_unsplittable)", "hot, cannot split"),
+                        by_region("trizone_autoadmin_partitions_splitting", "splitting"),
+                        by_region("trizone_autoadmin_partitions_sealed", "sealed"),
+                        by_region("trizone_autoadmin_partitions_unsplittable", "hot, cannot split"),
                     ),
                 ),
             ),
@@ -191,7 +190,7 @@ CONTROL = Board(
                 Panel(
                     "Clock offset",
                     "How far each process's clock is ahead of its region's time. Over 2 s either way is wrong.",
-                    (Query("trizone_clock_offset_seconds", "{{process}}"),),
+                    (Query("trizone_clock_offset_seconds", "{{region}} {{process}}"),),
                     unit="s",
                     width=12,
                     may_be_negative=True,
@@ -199,7 +198,7 @@ CONTROL = Board(
                 Panel(
                     "Deletions wait",
                     "1 while a process finds no two zones that agree on the time.",
-                    (Query("trizone_clock_deletions_waiting", "{{process}}"),),
+                    (Query("trizone_clock_deletions_waiting", "{{region}} {{process}}"),),
                     width=12,
                 ),
             ),

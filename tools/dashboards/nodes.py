@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-from tools.dashboards.model import Board, Panel, Query
+from tools.dashboards.model import GREEN, RED, Board, Panel, Query, Stat, by_process, located
 
-_OF_NODE = '{instance=~"$instance"}'
+_CHOSEN = '{job="storagenode",region=~"$region",name=~"$node"}'
+
+
+def _by_node(expression: str, detail: str = "") -> Query:
+    return by_process(expression, detail, _CHOSEN)
 
 
 def _node(name: str) -> str:
-    return f"trizone_storagenode_{name}{_OF_NODE}"
+    return f"trizone_storagenode_{name}"
 
 
 def _node_rate(name: str) -> str:
-    return f"rate(trizone_storagenode_{name}_total{_OF_NODE}[$__rate_interval])"
+    return f"rate(trizone_storagenode_{name}_total[$__rate_interval])"
 
 
 NODE = Board(
@@ -27,41 +31,41 @@ NODE = Board(
                     "Time of a flush",
                     "Writing and syncing one batch; every acknowledged write waits for two of them.",
                     tuple(
-                        Query(
+                        _by_node(
                             f"histogram_quantile({quantile}, sum by (le, instance)"
-                            f" (rate(trizone_storagenode_flush_seconds_bucket{_OF_NODE}[$__rate_interval])))",
-                            f"{{{{instance}}}} p{quantile * 100:g}",
+                            f" (rate(trizone_storagenode_flush_seconds_bucket[$__rate_interval])))",
+                            f"p{quantile * 100:g}",
                         )
                         for quantile in (0.5, 0.99)
                     ),
                     unit="s",
                 ),
-                Panel("Flushes", "Per second.", (Query(_node_rate("flushes"), "{{instance}}"),), unit="ops"),
+                Panel("Flushes", "Per second.", (_by_node(_node_rate("flushes")),), unit="ops"),
                 Panel(
                     "Size of a batch",
                     "Mean bytes of a flush: grows with load, as what arrives meanwhile shares the next one.",
-                    (Query(f"{_node_rate('flushed_bytes')} / {_node_rate('flushes')}", "{{instance}}"),),
+                    (_by_node(f"{_node_rate('flushed_bytes')} / {_node_rate('flushes')}"),),
                     unit="bytes",
                 ),
                 Panel(
                     "Log on the disk",
                     "Against its bound; snapshots let it shrink.",
                     (
-                        Query(_node("log_size_bytes"), "{{instance}}"),
-                        Query(_node("log_size_bytes_max"), "{{instance}} bound"),
+                        _by_node(_node("log_size_bytes")),
+                        _by_node(_node("log_size_bytes_max"), "bound"),
                     ),
                     unit="bytes",
                 ),
                 Panel(
                     "Log since the last snapshot",
                     "Of the replica that has most of it: what would be read again after a crash of the machine.",
-                    (Query(_node("log_since_snapshot_bytes_max"), "{{instance}}"),),
+                    (_by_node(_node("log_since_snapshot_bytes_max")),),
                     unit="bytes",
                 ),
                 Panel(
                     "Waiting for a flush",
                     "Bytes.",
-                    (Query(_node("log_pending_bytes"), "{{instance}}"),),
+                    (_by_node(_node("log_pending_bytes")),),
                     unit="bytes",
                 ),
             ),
@@ -73,16 +77,16 @@ NODE = Board(
                     "Stores on the disk",
                     "Files, and what of them holds rows; a file over twice that is replaced by its compact copy.",
                     (
-                        Query(_node("store_file_bytes"), "{{instance}} files"),
-                        Query(_node("store_live_bytes"), "{{instance}} rows"),
+                        _by_node(_node("store_file_bytes"), "files"),
+                        _by_node(_node("store_live_bytes"), "rows"),
                     ),
                     unit="bytes",
                 ),
-                Panel("Disk free", "", (Query(_node("disk_free_bytes"), "{{instance}}"),), unit="bytes"),
+                Panel("Disk free", "", (_by_node(_node("disk_free_bytes")),), unit="bytes"),
                 Panel(
                     "Growing writes refused",
                     "1 while the disk or the log is short of space.",
-                    (Query(_node("disk_short_of_space"), "{{instance}}"),),
+                    (_by_node(_node("disk_short_of_space")),),
                 ),
             ),
         ),
@@ -93,8 +97,8 @@ NODE = Board(
                     "Snapshots",
                     "Taken and installed per second.",
                     (
-                        Query(_node_rate("snapshots_taken"), "{{instance}} taken"),
-                        Query(_node_rate("snapshots_installed"), "{{instance}} installed"),
+                        _by_node(_node_rate("snapshots_taken"), "taken"),
+                        _by_node(_node_rate("snapshots_installed"), "installed"),
                     ),
                     unit="ops",
                 ),
@@ -102,37 +106,34 @@ NODE = Board(
                     "Snapshot traffic",
                     "Bytes per second to followers that are being rebuilt.",
                     (
-                        Query(_node_rate("snapshot_sent_bytes"), "{{instance}} sent"),
-                        Query(_node_rate("snapshot_received_bytes"), "{{instance}} received"),
+                        _by_node(_node_rate("snapshot_sent_bytes"), "sent"),
+                        _by_node(_node_rate("snapshot_received_bytes"), "received"),
                     ),
                     unit="Bps",
                 ),
                 Panel(
                     "Rows scrubbed",
                     "Per second.",
-                    (Query(_node_rate("scrub_rows_checked"), "{{instance}}"),),
+                    (_by_node(_node_rate("scrub_rows_checked")),),
                 ),
-                Panel(
+                Stat(
                     "Mismatches found by the scrub",
                     "Ever, by kind. Each is repaired from another replica and should be looked into.",
-                    (
-                        Query(
-                            f"sum by (kind) (trizone_storagenode_scrub_mismatches_total{_OF_NODE})",
-                            "{{kind}}",
-                        ),
-                    ),
-                    single=True,
-                    good_below=1,
+                    (Query(f"sum by (kind) {located(_node('scrub_mismatches_total'), _CHOSEN)}", "{{kind}}"),),
+                    colors={0: GREEN, 1: RED},
                 ),
-                Panel("Requests", "From routers, per second.", (Query(_node_rate("requests"), "{{instance}}"),)),
+                Panel("Requests", "From routers, per second.", (_by_node(_node_rate("requests")),)),
                 Panel(
                     "Longest event loop delay",
                     "Between two scrapes.",
-                    (Query(f"trizone_loop_delay_seconds_max{_OF_NODE}", "{{instance}}"),),
+                    (_by_node("trizone_loop_delay_seconds_max"),),
                     unit="s",
                 ),
             ),
         ),
     ),
-    {"instance": "label_values(trizone_storagenode_info, instance)"},
+    {
+        "region": "label_values(trizone_storagenode_info, region)",
+        "node": 'label_values(trizone_storagenode_info{region=~"$region"}, name)',
+    },
 )

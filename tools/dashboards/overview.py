@@ -2,118 +2,69 @@
 
 from __future__ import annotations
 
-from tools.dashboards.model import Board, Panel, Query
+from tools.dashboards.health import AVAILABILITY, FAILED, HEALING, SERVED
+from tools.dashboards.model import Board, Panel, Query, by_process, by_region, located
+
+_ZONE = "{{region}} {{zone}}"
 
 
-def _by_zone(expression: str) -> str:
-    return f"sum by (zone) ({expression} * on (instance) group_left (zone) trizone_storagenode_info)"
+def _rate(labels: str, counter: str) -> str:
+    return f"sum by ({labels}) {located(f'rate({counter}[$__rate_interval])')}"
+
+
+def _answers(labels: str, selector: str = "") -> str:
+    """The rate of the kinds of answers that have occurred. Routers export a zero for every operation's errors."""
+    counter = f"trizone_router_requests_total{selector}"
+    occurred = f"sum by ({labels}) {located(counter)} > 0"
+    return f"{_rate(labels, counter)} and {occurred} or on (region) 0 * region:trizone:info"
 
 
 OVERVIEW = Board(
     "trizone-overview",
     "Trizone: cluster overview",
-    "Is the cluster well, zone by zone, and what do its clients see?",
+    "Whether clients are served, what is down, and what is healing.",
     (
-        (
-            "Zones",
-            (
-                Panel(
-                    "Storage nodes up",
-                    "By zone. A zone may be missing without harm for as long as the others stay.",
-                    (Query("count by (zone) (trizone_storagenode_info)", "{{zone}}"),),
-                    single=True,
-                    good_above=1,
-                ),
-                Panel(
-                    "Leaders that serve",
-                    "By zone. Where they sit is auto-admin's choice.",
-                    (Query(_by_zone("trizone_storagenode_leaders_serving"), "{{zone}}"),),
-                    single=True,
-                ),
-                Panel(
-                    "Partitions without a serving leader",
-                    "Above zero for more than a few seconds, some items can be neither written nor read strongly.",
-                    (
-                        Query(
-                            "max by (region) (trizone_autoadmin_partitions"
-                            " * on (instance) group_left (region) trizone_autoadmin_info)"
-                            " - sum by (region) (trizone_storagenode_leaders_serving"
-                            " * on (instance) group_left (region) trizone_storagenode_info)",
-                            "{{region}}",
-                        ),
-                    ),
-                    single=True,
-                    good_below=1,
-                ),
-                Panel(
-                    "Replicas that are damaged or wait for a snapshot",
-                    "They are being rebuilt; the other replicas serve.",
-                    (
-                        Query(_by_zone("trizone_storagenode_replicas_without_state"), "{{zone}}: without state"),
-                        Query(_by_zone("trizone_storagenode_replicas_damaged"), "{{zone}}: damaged"),
-                    ),
-                    single=True,
-                    good_below=1,
-                ),
-                Panel(
-                    "Disk free",
-                    "The fullest node of each zone. Below its reserve a node refuses writes that grow the data.",
-                    (
-                        Query(
-                            "min by (zone) (trizone_storagenode_disk_free_bytes"
-                            " * on (instance) group_left (zone) trizone_storagenode_info)",
-                            "{{zone}}",
-                        ),
-                    ),
-                    unit="bytes",
-                    single=True,
-                ),
-                Panel(
-                    "Leader changes",
-                    "Each is a pause of the partition; none is wanted while nothing is stopped or broken.",
-                    (Query(_by_zone("rate(trizone_storagenode_elections_won_total[$__rate_interval])"), "{{zone}}"),),
-                    unit="ops",
-                ),
-            ),
-        ),
+        ("Are clients served?", SERVED),
+        ("What is down?", FAILED),
+        ("What is healing?", HEALING),
         (
             "What clients see",
             (
                 Panel(
                     "Requests",
                     "Answers per second, by operation.",
-                    (
-                        Query(
-                            "sum by (operation) (rate(trizone_router_requests_total[$__rate_interval]))",
-                            "{{operation}}",
-                        ),
-                    ),
+                    (Query(_answers("region, operation"), "{{region}} {{operation}}"),),
                     unit="reqps",
                 ),
                 Panel(
                     "Latency",
-                    "From a request's last byte to its answer, over all routers.",
+                    "From a request's last byte to its answer, over a region's routers.",
                     tuple(
                         Query(
                             f"histogram_quantile({quantile},"
-                            " sum by (le) (rate(trizone_router_request_seconds_bucket[$__rate_interval])))",
-                            f"p{quantile * 100:g}",
+                            f" {_rate('region, le', 'trizone_router_request_seconds_bucket')})",
+                            "{{region}} " + f"p{quantile * 100:g}",
                         )
-                        for quantile in (0.5, 0.9, 0.99)
+                        for quantile in (0.5, 0.99, 0.999)
                     ),
                     unit="s",
                 ),
                 Panel(
                     "Answers that are errors",
                     "By type; 4xx are the clients' own (UserErrors), 5xx ours (SystemErrors).",
-                    (
-                        Query(
-                            'sum by (status, error) (rate(trizone_router_requests_total{status!="200"}'
-                            "[$__rate_interval])) or vector(0)",
-                            "{{status}} {{error}}",
-                        ),
-                    ),
+                    (Query(_answers("region, status, error", '{status!="200"}'), "{{region}} {{status}} {{error}}"),),
                     unit="reqps",
+                ),
+                Panel(
+                    "Availability over time",
+                    "A leader that moves can cause a dip of one scrape, although its pause was shorter.",
+                    (Query(AVAILABILITY, "{{region}}"),),
+                    unit="percentunit",
+                ),
+                Panel(
+                    "Calls that wait for storage nodes",
+                    "They rise as soon as partitions stop. Clients only get their errors 25 s later.",
+                    (by_process("trizone_router_calls_outstanding"),),
                 ),
                 Panel(
                     "Consumed capacity",
@@ -129,24 +80,41 @@ OVERVIEW = Board(
                         ),
                     ),
                 ),
+            ),
+        ),
+        (
+            "Failures and repairs",
+            (
+                Panel("Nodes up over time", "By zone.", (Query("sum by (region, zone) (node:trizone:up)", _ZONE),)),
                 Panel(
-                    "Availability",
-                    "Part of the answers of the last 5 minutes that were not a server's error.",
-                    (
-                        Query(
-                            '1 - (sum(rate(trizone_router_requests_total{status=~"5.."}[5m])) or vector(0))'
-                            " / sum(rate(trizone_router_requests_total[5m]))",
-                            "availability",
-                        ),
-                    ),
-                    unit="percentunit",
-                    single=True,
-                    good_above=0.9999,
+                    "Leaders that serve",
+                    "By zone. Where they sit is auto-admin's choice.",
+                    (Query("zone:trizone_leaders_serving:sum", _ZONE),),
                 ),
                 Panel(
-                    "Connections of clients",
-                    "Open ones, by router.",
-                    (Query("trizone_router_connections", "{{instance}}"),),
+                    "Leader changes",
+                    "Each is a pause of the partition; none is wanted while nothing is stopped or broken.",
+                    (Query(_rate("region, zone", "trizone_storagenode_elections_won_total"), _ZONE),),
+                    unit="ops",
+                ),
+                Panel(
+                    "Partitions in repair",
+                    "There is a gap while auto-admin has no leader.",
+                    (
+                        by_region("trizone_autoadmin_partitions_degraded", "degraded"),
+                        by_region("trizone_autoadmin_partitions_changing", "getting a new replica"),
+                    ),
+                ),
+                Panel(
+                    "Snapshots installed",
+                    "Replicas that each node has rebuilt from a snapshot since it started.",
+                    (by_process("trizone_storagenode_snapshots_installed_total"),),
+                ),
+                Panel(
+                    "Archive lag",
+                    "The age of the oldest change that the archive may lack. It is empty without an archive.",
+                    (by_region("trizone_autoadmin_archive_lag_seconds"),),
+                    unit="s",
                 ),
             ),
         ),
@@ -154,12 +122,13 @@ OVERVIEW = Board(
             "Overload",
             (
                 Panel(
-                    "Requests that wait",
+                    "Requests that wait for their turn",
                     "In a router alone: add routers. On a node: split partitions or add nodes.",
                     (
-                        Query("trizone_router_requests_waiting", "router {{instance}}"),
-                        Query("trizone_storagenode_requests_waiting", "node {{instance}}"),
+                        by_process("trizone_router_requests_waiting"),
+                        by_process("trizone_storagenode_requests_waiting"),
                     ),
+                    width=6,
                 ),
                 Panel(
                     "Requests that are shed",
@@ -172,16 +141,24 @@ OVERVIEW = Board(
                         Query("sum(rate(trizone_storagenode_requests_dropped_total[$__rate_interval]))", "dropped"),
                     ),
                     unit="reqps",
+                    width=6,
                 ),
                 Panel(
                     "Memory of queues",
                     "Requests that wait, and replies that clients have not read.",
                     (
-                        Query("trizone_router_waiting_bytes", "requests, router {{instance}}"),
-                        Query("trizone_router_unsent_reply_bytes", "replies, router {{instance}}"),
-                        Query("trizone_storagenode_waiting_bytes", "requests, node {{instance}}"),
+                        by_process("trizone_router_waiting_bytes", "requests"),
+                        by_process("trizone_router_unsent_reply_bytes", "replies"),
+                        by_process("trizone_storagenode_waiting_bytes", "requests"),
                     ),
                     unit="bytes",
+                    width=6,
+                ),
+                Panel(
+                    "Connections of clients",
+                    "Open ones, by router.",
+                    (by_process("trizone_router_connections"),),
+                    width=6,
                 ),
             ),
         ),
@@ -193,6 +170,7 @@ OVERVIEW = Board(
                     "The age of the oldest change that waits for a function or for Kinesis.",
                     (Query("max by (table, target) (trizone_router_trigger_lag_seconds)", "{{table}} to {{target}}"),),
                     unit="s",
+                    width=12,
                 ),
                 Panel(
                     "Trigger deliveries",
@@ -203,6 +181,7 @@ OVERVIEW = Board(
                         )
                         for name in ("records_handled", "records_dropped", "failed_calls")
                     ),
+                    width=12,
                 ),
             ),
         ),
@@ -212,22 +191,21 @@ OVERVIEW = Board(
                 Panel(
                     "CPU",
                     "Cores used.",
-                    (Query("rate(process_cpu_seconds_total[$__rate_interval])", "{{job}} {{instance}}"),),
+                    (by_process("rate(process_cpu_seconds_total[$__rate_interval])"),),
                 ),
                 Panel(
                     "Memory",
                     "Resident.",
-                    (Query("process_resident_memory_bytes", "{{job}} {{instance}}"),),
+                    (by_process("process_resident_memory_bytes"),),
                     unit="bytes",
                 ),
                 Panel(
                     "Event loop delay",
                     "How late a timer rang, on average: what every request waits for besides its own work.",
                     (
-                        Query(
+                        by_process(
                             "rate(trizone_loop_delay_seconds_total[$__rate_interval])"
-                            " / rate(trizone_loop_delay_timers_total[$__rate_interval])",
-                            "{{job}} {{instance}}",
+                            " / rate(trizone_loop_delay_timers_total[$__rate_interval])"
                         ),
                     ),
                     unit="s",

@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
-from tools.dashboards.model import Board, Panel, Query
+from tools.dashboards.model import Board, Panel, Query, by_process, located
 
 _OF_TABLE = '{table=~"$table"}'
+_SOURCE = "{{table}} {{index}}"
+
+
+def _stored(name: str) -> Query:
+    """Sum a gauge of replicas over partitions. It has a gap while a partition may have no replica that answers."""
+    replicas = f"trizone_storagenode_replica_{name}{_OF_TABLE}"
+    leaders = f"{replicas} and trizone_storagenode_replica_leads == 1"
+    each = "max by (region, table, index, partition)"
+    return Query(
+        f"sum by (region, table, index) ({each} {located(leaders)} or {each} {located(replicas)})"
+        " unless on (region) max by (region) (min by (region, zone) (node:trizone:up)) == 0",
+        "{{region}} " + _SOURCE,
+    )
 
 
 def _table_rate(name: str) -> str:
-    return f"sum by (index) (rate(trizone_storagenode_table_{name}_total{_OF_TABLE}[$__rate_interval]))"
+    return f"sum by (table, index) (rate(trizone_storagenode_table_{name}_total{_OF_TABLE}[$__rate_interval]))"
 
 
 TABLE = Board(
@@ -71,7 +84,7 @@ TABLE = Board(
                             f" (rate(trizone_storagenode_table_throttle_events_total{_OF_TABLE}[$__rate_interval])"
                             f" or rate(trizone_router_injected_throttle_events_total{_OF_TABLE}[$__rate_interval]))"
                             " or on () vector(0)",
-                            "{{direction}} {{cause}} {{index}}",
+                            "throttled {{direction}} {{cause}} {{index}}",
                         ),
                     ),
                 ),
@@ -90,7 +103,12 @@ TABLE = Board(
                 Panel(
                     "Hottest key's share",
                     "Of each partition's load. The command trizone table hot names the keys.",
-                    (Query(f"trizone_autoadmin_partition_hottest_key_ratio{_OF_TABLE}", "{{partition}} {{index}}"),),
+                    (
+                        Query(
+                            f"trizone_autoadmin_partition_hottest_key_ratio{_OF_TABLE}",
+                            "{{table}} {{index}} {{partition}}",
+                        ),
+                    ),
                     unit="percentunit",
                 ),
             ),
@@ -101,28 +119,28 @@ TABLE = Board(
                 Panel(
                     "Consumed read capacity units",
                     "Per second; those of global indexes by their names.",
-                    (Query(_table_rate("consumed_read_capacity_units"), "{{index}}"),),
+                    (Query(_table_rate("consumed_read_capacity_units"), _SOURCE),),
                 ),
                 Panel(
                     "Consumed write capacity units",
                     "Per second; local indexes are part of the table's.",
-                    (Query(_table_rate("consumed_write_capacity_units"), "{{index}}"),),
+                    (Query(_table_rate("consumed_write_capacity_units"), _SOURCE),),
                 ),
                 Panel(
                     "Items that Query and Scan returned",
                     "Per second (ReturnedItemCount).",
-                    (Query(_table_rate("returned_items"), "{{index}}"),),
+                    (Query(_table_rate("returned_items"), _SOURCE),),
                 ),
                 Panel(
                     "Failed conditions",
                     "Per second (ConditionalCheckFailedRequests).",
-                    (Query(_table_rate("conditional_check_failed"), "{{index}}"),),
+                    (Query(_table_rate("conditional_check_failed"), _SOURCE),),
                 ),
                 Panel(
                     "Transaction conflicts",
                     "Writes per second that met an item held by a transaction (TransactionConflict).",
                     (
-                        Query(_table_rate("transaction_conflicts"), "{{index}}"),
+                        Query(_table_rate("transaction_conflicts"), _SOURCE),
                         Query(
                             f"sum(rate(trizone_router_injected_conflicts_total{_OF_TABLE}[$__rate_interval]))"
                             " or on () vector(0)",
@@ -133,7 +151,7 @@ TABLE = Board(
                 Panel(
                     "Expired items",
                     "Deleted per second by time to live (TimeToLiveDeletedItemCount).",
-                    (Query(_table_rate("items_expired"), "{{index}}"),),
+                    (Query(_table_rate("items_expired"), _SOURCE),),
                 ),
             ),
         ),
@@ -142,37 +160,20 @@ TABLE = Board(
             (
                 Panel(
                     "Items",
-                    "On the leaders, of the table and of each global index.",
-                    (
-                        Query(
-                            f"sum by (index) (trizone_storagenode_replica_items{_OF_TABLE}"
-                            f" * trizone_storagenode_replica_leads{_OF_TABLE})",
-                            "{{index}}",
-                        ),
-                    ),
+                    "Of the table and of each global index. Without a leader, another replica counts.",
+                    (_stored("items"),),
                 ),
-                Panel(
-                    "Size",
-                    "DynamoDB's bytes of the items.",
-                    (
-                        Query(
-                            f"sum by (index) (trizone_storagenode_replica_size_bytes{_OF_TABLE}"
-                            f" * trizone_storagenode_replica_leads{_OF_TABLE})",
-                            "{{index}}",
-                        ),
-                    ),
-                    unit="bytes",
-                ),
+                Panel("Size", "DynamoDB's bytes of the items.", (_stored("size_bytes"),), unit="bytes"),
                 Panel(
                     "Index lag",
                     "Age of the oldest write that an index does not show.",
-                    (Query(f"max by (index) (trizone_storagenode_index_lag_seconds{_OF_TABLE})", "{{index}}"),),
+                    (Query(f"max by (table, index) (trizone_storagenode_index_lag_seconds{_OF_TABLE})", _SOURCE),),
                     unit="s",
                 ),
                 Panel(
                     "Rows on their way to an index",
                     "Rises while an index is created, or while it cannot follow.",
-                    (Query(f"sum by (index) (trizone_storagenode_index_rows_waiting{_OF_TABLE})", "{{index}}"),),
+                    (Query(f"sum by (table, index) (trizone_storagenode_index_rows_waiting{_OF_TABLE})", _SOURCE),),
                 ),
             ),
         ),
@@ -181,6 +182,7 @@ TABLE = Board(
 )
 
 _OF_PARTITION = '{table=~"$table",partition=~"$partition"}'
+_LOG_ENDS = located(f"trizone_storagenode_replica_last_position{_OF_PARTITION}")
 
 PARTITION = Board(
     "trizone-partition",
@@ -193,23 +195,21 @@ PARTITION = Board(
                 Panel(
                     "Leader",
                     "1 where the replica leads.",
-                    (Query(f"trizone_storagenode_replica_leads{_OF_PARTITION}", "{{instance}} {{partition}}"),),
+                    (by_process(f"trizone_storagenode_replica_leads{_OF_PARTITION}", "{{partition}}"),),
                 ),
                 Panel(
                     "Epoch",
                     "Rises by one with each leader.",
-                    (Query(f"trizone_storagenode_replica_epoch{_OF_PARTITION}", "{{instance}} {{partition}}"),),
+                    (by_process(f"trizone_storagenode_replica_epoch{_OF_PARTITION}", "{{partition}}"),),
                 ),
                 Panel(
                     "Behind the longest log",
                     "Positions that a replica's log lacks (replication lag).",
                     (
                         Query(
-                            "max by (table, index, partition)"
-                            f" (trizone_storagenode_replica_last_position{_OF_PARTITION})"
-                            " - on (table, index, partition) group_right ()"
-                            f" trizone_storagenode_replica_last_position{_OF_PARTITION}",
-                            "{{instance}} {{partition}}",
+                            f"max by (region, partition) {_LOG_ENDS}"
+                            f" - on (region, partition) group_right () {_LOG_ENDS}",
+                            "{{region}} {{name}} {{partition}}",
                         ),
                     ),
                 ),
@@ -217,10 +217,10 @@ PARTITION = Board(
                     "Logged and not applied",
                     "Positions (apply lag).",
                     (
-                        Query(
+                        by_process(
                             f"trizone_storagenode_replica_last_position{_OF_PARTITION}"
                             f" - trizone_storagenode_replica_applied_position{_OF_PARTITION}",
-                            "{{instance}} {{partition}}",
+                            "{{partition}}",
                         ),
                     ),
                 ),
@@ -228,10 +228,10 @@ PARTITION = Board(
                     "Log kept",
                     "Positions between the beginning of the log and its end.",
                     (
-                        Query(
+                        by_process(
                             f"trizone_storagenode_replica_last_position{_OF_PARTITION}"
                             f" - trizone_storagenode_replica_first_position{_OF_PARTITION} + 1",
-                            "{{instance}} {{partition}}",
+                            "{{partition}}",
                         ),
                     ),
                 ),
@@ -239,9 +239,9 @@ PARTITION = Board(
                     "Writes",
                     "Positions of the log per second, on the leader.",
                     (
-                        Query(
-                            "sum by (partition) (rate(trizone_storagenode_replica_last_position"
-                            f"{_OF_PARTITION}[$__rate_interval]) * trizone_storagenode_replica_leads{_OF_PARTITION})",
+                        by_process(
+                            f"rate(trizone_storagenode_replica_last_position{_OF_PARTITION}[$__rate_interval])"
+                            " and trizone_storagenode_replica_leads == 1",
                             "{{partition}}",
                         ),
                     ),
@@ -250,21 +250,17 @@ PARTITION = Board(
                 Panel(
                     "Writes under way",
                     "Proposed and not committed.",
-                    (
-                        Query(
-                            f"trizone_storagenode_replica_writes_waiting{_OF_PARTITION}", "{{instance}} {{partition}}"
-                        ),
-                    ),
+                    (by_process(f"trizone_storagenode_replica_writes_waiting{_OF_PARTITION}", "{{partition}}"),),
                 ),
                 Panel(
                     "Items",
                     "In each replica; equal once all have applied the same.",
-                    (Query(f"trizone_storagenode_replica_items{_OF_PARTITION}", "{{instance}} {{partition}}"),),
+                    (by_process(f"trizone_storagenode_replica_items{_OF_PARTITION}", "{{partition}}"),),
                 ),
                 Panel(
                     "Waits for a snapshot",
                     "1 while the replica is being rebuilt.",
-                    (Query(f"trizone_storagenode_replica_without_state{_OF_PARTITION}", "{{instance}} {{partition}}"),),
+                    (by_process(f"trizone_storagenode_replica_without_state{_OF_PARTITION}", "{{partition}}"),),
                 ),
             ),
         ),

@@ -6,6 +6,7 @@ group_eval_order: [trizone-recorded, trizone-serving, trizone-replicas, trizone-
 tests:
   - name: TrizonePartitionWithoutLeader fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_autoadmin_info{instance="b1:9090",region="eu-west-1"}', values: "1x30" }
       - { series: 'trizone_storagenode_info{instance="m1:9090",region="eu-west-1"}', values: "1x30" }
@@ -24,7 +25,7 @@ tests:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "1 partitions of us-east-1 have no leader that serves"
-              runbook_url: docs/using/troubleshooting.md#trizonepartitionwithoutleader
+              runbook_url: https://docs.example.com/runbook#trizonepartitionwithoutleader
   - name: TrizonePartitionWithoutLeader stays silent
     interval: 1m
     input_series:
@@ -40,6 +41,7 @@ tests:
         exp_alerts: []
   - name: TrizoneNoRouter fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'up{job="router",instance="r1"}', values: "0x10" }
     alert_rule_test:
@@ -49,7 +51,7 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: "No router answers: clients cannot connect"
-              runbook_url: docs/using/troubleshooting.md#trizonenorouter
+              runbook_url: https://docs.example.com/runbook#trizonenorouter
   - name: TrizoneNoRouter stays silent
     interval: 1m
     input_series:
@@ -61,6 +63,7 @@ tests:
       - { eval_time: 10m, alertname: TrizoneNoRouter, exp_alerts: [] }
   - name: TrizoneErrorBudgetBurnsFast fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_router_requests_total{status="200"}', values: "0+9900x50" }
       - { series: 'trizone_router_requests_total{status="500"}', values: "0+100x50" }
@@ -71,7 +74,7 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: "Two per cent of a month's errors (99.99 % availability) happened within an hour"
-              runbook_url: docs/using/troubleshooting.md#trizoneerrorbudgetburnsfast
+              runbook_url: https://docs.example.com/runbook#trizoneerrorbudgetburnsfast
   - name: TrizoneErrorBudgetBurnsFast stays silent
     interval: 1m
     input_series:
@@ -83,6 +86,7 @@ tests:
         exp_alerts: []
   - name: TrizoneErrorBudgetBurnsSlowly fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_router_requests_total{status="200"}', values: "0+9990x50" }
       - { series: 'trizone_router_requests_total{status="500"}', values: "0+10x50" }
@@ -93,7 +97,7 @@ tests:
           - exp_labels: { severity: ticket }
             exp_annotations:
               summary: "Five per cent of a month's errors (99.99 % availability) happened within six hours"
-              runbook_url: docs/using/troubleshooting.md#trizoneerrorbudgetburnsslowly
+              runbook_url: https://docs.example.com/runbook#trizoneerrorbudgetburnsslowly
   - name: TrizoneErrorBudgetBurnsSlowly stays silent
     interval: 1m
     input_series:
@@ -105,6 +109,7 @@ tests:
         exp_alerts: []
   - name: TrizoneRequestsSlow fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_router_info{instance="r1:9090",region="us-east-1"}', values: "1x40" }
       - { series: 'trizone_router_request_seconds_bucket{instance="r1:9090",le="0.5"}', values: "0+90x40" }
@@ -116,8 +121,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
-              summary: "One request in a hundred takes longer than 950ms"
-              runbook_url: docs/using/troubleshooting.md#trizonerequestsslow
+              summary: "us-east-1: One request in a hundred takes longer than 950ms"
+              runbook_url: https://docs.example.com/runbook#trizonerequestsslow
   - name: TrizoneRequestsSlow stays silent
     interval: 1m
     input_series:
@@ -131,34 +136,38 @@ tests:
         exp_alerts: []
   - name: TrizoneOverloaded fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="r1",process="router-r1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_router_overload_refusals_total{instance="r1",reason="waited"}', values: "0+100x10" }
     alert_rule_test:
       - eval_time: 8m
         alertname: TrizoneOverloaded
         exp_alerts:
-          - exp_labels: { severity: page, instance: r1 }
+          - exp_labels: { severity: page, instance: r1, name: "router-r1", region: us-east-1 }
             exp_annotations:
-              summary: "Router r1 refuses requests for overload"
-              runbook_url: docs/using/troubleshooting.md#trizoneoverloaded
+              summary: "us-east-1: Router router-r1 refuses requests for overload"
+              runbook_url: https://docs.example.com/runbook#trizoneoverloaded
   - name: TrizoneOverloaded stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="r1",process="router-r1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_router_overload_refusals_total{instance="r1",reason="full"}', values: "0 0 500x8" }
     alert_rule_test:
       - { eval_time: 8m, alertname: TrizoneOverloaded, exp_alerts: [] }
   - name: TrizoneRouterDown fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'up{job="router",instance="r1:9090"}', values: "0x10" }
     alert_rule_test:
       - eval_time: 5m
         alertname: TrizoneRouterDown
         exp_alerts:
-          - exp_labels: { severity: ticket, job: "router", instance: "r1:9090" }
+          - exp_labels: { severity: ticket, job: "router", instance: "r1:9090", name: "r1:9090" }
             exp_annotations:
               summary: "Router r1:9090 does not answer"
-              runbook_url: docs/using/troubleshooting.md#trizonerouterdown
+              runbook_url: https://docs.example.com/runbook#trizonerouterdown
   - name: TrizoneRouterDown stays silent
     interval: 1m
     input_series:
@@ -169,6 +178,7 @@ tests:
         exp_alerts: []
   - name: TrizoneSignaturesRefused fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_router_info{instance="r1:9090",region="us-east-1"}', values: "1x40" }
       - { series: 'trizone_router_auth_refusals_total{instance="r1:9090",error="InvalidSignatureException"}', values: "0+120x40" }
@@ -178,8 +188,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, region: us-east-1, error: "InvalidSignatureException" }
             exp_annotations:
-              summary: "2 requests a second are refused with InvalidSignatureException"
-              runbook_url: docs/using/troubleshooting.md#trizonesignaturesrefused
+              summary: "us-east-1: 2 requests a second are refused with InvalidSignatureException"
+              runbook_url: https://docs.example.com/runbook#trizonesignaturesrefused
   - name: TrizoneSignaturesRefused stays silent
     interval: 1m
     input_series:
@@ -191,6 +201,7 @@ tests:
         exp_alerts: []
   - name: TrizoneNodeMissing fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x30" }
       - { series: 'trizone_autoadmin_nodes_known{instance="a1:9090"}', values: "6x10" }
@@ -203,7 +214,7 @@ tests:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "1 storage nodes of us-east-1 do not report: one more in another zone may stop partitions"
-              runbook_url: docs/using/troubleshooting.md#trizonenodemissing
+              runbook_url: https://docs.example.com/runbook#trizonenodemissing
   - name: TrizoneNodeMissing stays silent
     interval: 1m
     input_series:
@@ -219,6 +230,7 @@ tests:
         exp_alerts: []
   - name: TrizoneReplicaMissing fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x30" }
       - { series: 'trizone_storagenode_info{instance="n1:9090",region="us-east-1"}', values: "1x30" }
@@ -233,7 +245,7 @@ tests:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "2 replicas of us-east-1 are nowhere"
-              runbook_url: docs/using/troubleshooting.md#trizonereplicamissing
+              runbook_url: https://docs.example.com/runbook#trizonereplicamissing
   - name: TrizoneReplicaMissing stays silent
     interval: 1m
     input_series:
@@ -249,6 +261,7 @@ tests:
         exp_alerts: []
   - name: TrizonePartitionDegraded fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x40" }
       - { series: 'trizone_autoadmin_partitions_degraded{instance="a1:9090"}', values: "2x20" }
@@ -258,8 +271,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
-              summary: "2 partitions want a replica on a live node"
-              runbook_url: docs/using/troubleshooting.md#trizonepartitiondegraded
+              summary: "us-east-1: 2 partitions want a replica on a live node"
+              runbook_url: https://docs.example.com/runbook#trizonepartitiondegraded
   - name: TrizonePartitionDegraded stays silent
     interval: 1m
     input_series:
@@ -271,6 +284,7 @@ tests:
         exp_alerts: []
   - name: TrizoneZoneShared fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x40" }
       - { series: 'trizone_autoadmin_partitions_sharing_zone{instance="a1:9090"}', values: "3x20" }
@@ -280,8 +294,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
-              summary: "3 partitions have two replicas in one zone, as another zone has no node left"
-              runbook_url: docs/using/troubleshooting.md#trizonezoneshared
+              summary: "us-east-1: 3 partitions have two replicas in one zone, as another zone has no node left"
+              runbook_url: https://docs.example.com/runbook#trizonezoneshared
   - name: TrizoneZoneShared stays silent
     interval: 1m
     input_series:
@@ -293,19 +307,22 @@ tests:
         exp_alerts: []
   - name: TrizoneRebuildTakesLong fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_replicas_without_state{instance="n1:9090"}', values: "1x60" }
     alert_rule_test:
       - eval_time: 45m
         alertname: TrizoneRebuildTakesLong
         exp_alerts:
-          - exp_labels: { severity: ticket, instance: "n1:9090" }
+          - exp_labels: { severity: ticket, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
-              summary: "1 replicas on n1:9090 wait for a snapshot"
-              runbook_url: docs/using/troubleshooting.md#trizonerebuildtakeslong
+              summary: "us-east-1: 1 replicas on node-n1 wait for a snapshot"
+              runbook_url: https://docs.example.com/runbook#trizonerebuildtakeslong
   - name: TrizoneRebuildTakesLong stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_replicas_without_state{instance="n1:9090"}', values: "1x20 0x40" }
     alert_rule_test:
       - eval_time: 45m
@@ -313,24 +330,25 @@ tests:
         exp_alerts: []
   - name: TrizoneReplicationLag fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
-      - { series: 'trizone_storagenode_info{instance="n1:9090",region="us-east-1"}', values: "1x40" }
-      - { series: 'trizone_storagenode_info{instance="n2:9090",region="us-east-1"}', values: "1x40" }
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x40" }
+      - { series: 'trizone_storagenode_info{instance="n2:9090",name="node-n2",zone="a",region="us-east-1"}', values: "1x40" }
       - { series: 'trizone_storagenode_replica_last_position{table="orders",index="",partition="7",instance="n1:9090"}', values: "20500x20" }
       - { series: 'trizone_storagenode_replica_last_position{table="orders",index="",partition="7",instance="n2:9090"}', values: "500x20" }
     alert_rule_test:
       - eval_time: 10m
         alertname: TrizoneReplicationLag
         exp_alerts:
-          - exp_labels: { severity: ticket, region: us-east-1, table: "orders", partition: "7", instance: "n2:9090" }
+          - exp_labels: { severity: ticket, region: us-east-1, table: "orders", partition: "7", instance: "n2:9090", name: "node-n2", zone: a }
             exp_annotations:
-              summary: "Partition 7 of orders lacks 20000 entries on n2:9090"
-              runbook_url: docs/using/troubleshooting.md#trizonereplicationlag
+              summary: "us-east-1: Partition 7 of orders lacks 20000 entries on node-n2"
+              runbook_url: https://docs.example.com/runbook#trizonereplicationlag
   - name: TrizoneReplicationLag stays silent
     interval: 1m
     input_series:
-      - { series: 'trizone_storagenode_info{instance="n1:9090",region="us-east-1"}', values: "1x40" }
-      - { series: 'trizone_storagenode_info{instance="n2:9090",region="us-east-1"}', values: "1x40" }
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x40" }
+      - { series: 'trizone_storagenode_info{instance="n2:9090",name="node-n2",zone="a",region="us-east-1"}', values: "1x40" }
       - { series: 'trizone_storagenode_replica_last_position{table="orders",index="",partition="7",instance="n1:9090"}', values: "20500x20" }
       - { series: 'trizone_storagenode_replica_last_position{table="orders",index="",partition="7",instance="n2:9090"}', values: "15000x20" }
     alert_rule_test:
@@ -339,19 +357,22 @@ tests:
         exp_alerts: []
   - name: TrizoneApplyLag fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_apply_lag_positions{instance="n1:9090"}', values: "20000x20" }
     alert_rule_test:
       - eval_time: 10m
         alertname: TrizoneApplyLag
         exp_alerts:
-          - exp_labels: { severity: ticket, instance: "n1:9090" }
+          - exp_labels: { severity: ticket, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
-              summary: "n1:9090 has not applied 20000 entries of its log"
-              runbook_url: docs/using/troubleshooting.md#trizoneapplylag
+              summary: "us-east-1: node-n1 has not applied 20000 entries of its log"
+              runbook_url: https://docs.example.com/runbook#trizoneapplylag
   - name: TrizoneApplyLag stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_apply_lag_positions{instance="n1:9090"}', values: "200x20" }
     alert_rule_test:
       - eval_time: 10m
@@ -359,6 +380,7 @@ tests:
         exp_alerts: []
   - name: TrizoneLeadersMove fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x40" }
       - { series: 'trizone_storagenode_info{instance="n1:9090",region="us-east-1"}', values: "1x40" }
@@ -370,8 +392,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
-              summary: "Leaders changed 20 times in ten minutes"
-              runbook_url: docs/using/troubleshooting.md#trizoneleadersmove
+              summary: "us-east-1: Leaders changed 20 times in ten minutes"
+              runbook_url: https://docs.example.com/runbook#trizoneleadersmove
   - name: TrizoneLeadersMove stays silent
     interval: 1m
     input_series:
@@ -385,19 +407,22 @@ tests:
         exp_alerts: []
   - name: TrizoneScrubMismatch fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_scrub_mismatches_total{kind="row",instance="n1:9090"}', values: "0x12 1x20" }
     alert_rule_test:
       - eval_time: 20m
         alertname: TrizoneScrubMismatch
         exp_alerts:
-          - exp_labels: { severity: ticket, kind: "row", instance: "n1:9090" }
+          - exp_labels: { severity: ticket, kind: "row", instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
-              summary: "The scrub on n1:9090 found rows that are not what was written (row)"
-              runbook_url: docs/using/troubleshooting.md#trizonescrubmismatch
+              summary: "us-east-1: The scrub on node-n1 found rows that are not what was written (row)"
+              runbook_url: https://docs.example.com/runbook#trizonescrubmismatch
   - name: TrizoneScrubMismatch stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_scrub_mismatches_total{kind="row",instance="n1:9090"}', values: "1x40" }
     alert_rule_test:
       - eval_time: 20m
@@ -405,19 +430,22 @@ tests:
         exp_alerts: []
   - name: TrizoneReplicaBeyondRepair fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_replicas_beyond_repair{instance="n1:9090"}', values: "1x10" }
     alert_rule_test:
       - eval_time: 5m
         alertname: TrizoneReplicaBeyondRepair
         exp_alerts:
-          - exp_labels: { severity: page, instance: "n1:9090" }
+          - exp_labels: { severity: page, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
-              summary: "1 replicas on n1:9090 are damaged, and no other one is whole"
-              runbook_url: docs/using/troubleshooting.md#trizonereplicabeyondrepair
+              summary: "us-east-1: 1 replicas on node-n1 are damaged, and no other one is whole"
+              runbook_url: https://docs.example.com/runbook#trizonereplicabeyondrepair
   - name: TrizoneReplicaBeyondRepair stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_replicas_beyond_repair{instance="n1:9090"}', values: "0x10" }
     alert_rule_test:
       - eval_time: 5m
@@ -425,19 +453,22 @@ tests:
         exp_alerts: []
   - name: TrizoneReplicaNotWorking fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_replicas_not_working{state="waiting",instance="n1:9090"}', values: "2x15" }
     alert_rule_test:
       - eval_time: 12m
         alertname: TrizoneReplicaNotWorking
         exp_alerts:
-          - exp_labels: { severity: ticket, state: waiting, instance: "n1:9090" }
+          - exp_labels: { severity: ticket, state: waiting, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
-              summary: "2 replicas on n1:9090 are waiting"
-              runbook_url: docs/using/troubleshooting.md#trizonereplicanotworking
+              summary: "us-east-1: 2 replicas on node-n1 are waiting"
+              runbook_url: https://docs.example.com/runbook#trizonereplicanotworking
   - name: TrizoneReplicaNotWorking stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_replicas_not_working{state="waiting",instance="n1:9090"}', values: "0x5 2x10" }
     alert_rule_test:
       - eval_time: 12m
@@ -445,20 +476,23 @@ tests:
         exp_alerts: []
   - name: TrizoneNodeDataUnusable fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="a1:9090",process="admin-a1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_autoadmin_nodes_failed{instance="a1:9090"}', values: "1x15" }
       - { series: 'trizone_autoadmin_leads{instance="a1:9090"}', values: "1x15" }
     alert_rule_test:
       - eval_time: 12m
         alertname: TrizoneNodeDataUnusable
         exp_alerts:
-          - exp_labels: { severity: page, instance: "a1:9090" }
+          - exp_labels: { severity: page, instance: "a1:9090", region: us-east-1 }
             exp_annotations:
-              summary: "1 processes have stopped because of their data; trizone status has the remedy"
-              runbook_url: docs/using/troubleshooting.md#trizonenodedataunusable
+              summary: "us-east-1: 1 processes have stopped because of their data; trizone status has the remedy"
+              runbook_url: https://docs.example.com/runbook#trizonenodedataunusable
   - name: TrizoneNodeDataUnusable stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="a1:9090",process="admin-a1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_autoadmin_nodes_failed{instance="a1:9090"}', values: "0x15" }
       - { series: 'trizone_autoadmin_leads{instance="a1:9090"}', values: "1x15" }
     alert_rule_test:
@@ -467,6 +501,7 @@ tests:
         exp_alerts: []
   - name: TrizoneIndexLag fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_storagenode_info{instance="n1:9090",region="us-east-1"}', values: "1x40" }
       - { series: 'trizone_storagenode_index_lag_seconds{table="orders",index="by-who",instance="n1:9090"}', values: "90x20" }
@@ -476,8 +511,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, region: us-east-1, table: "orders", index: "by-who" }
             exp_annotations:
-              summary: "Index by-who of orders is 1m 30s behind"
-              runbook_url: docs/using/troubleshooting.md#trizoneindexlag
+              summary: "us-east-1: Index by-who of orders is 1m 30s behind"
+              runbook_url: https://docs.example.com/runbook#trizoneindexlag
   - name: TrizoneIndexLag stays silent
     interval: 1m
     input_series:
@@ -489,19 +524,22 @@ tests:
         exp_alerts: []
   - name: TrizoneDiskNearlyFull fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_disk_free_bytes{instance="n1:9090"}', values: "100000000000-500000000x120" }
     alert_rule_test:
       - eval_time: 45m
         alertname: TrizoneDiskNearlyFull
         exp_alerts:
-          - exp_labels: { severity: ticket, instance: "n1:9090" }
+          - exp_labels: { severity: ticket, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
-              summary: "The disk of n1:9090 is nearly full, or will be within four hours"
-              runbook_url: docs/using/troubleshooting.md#trizonedisknearlyfull
+              summary: "us-east-1: The disk of node-n1 is nearly full, or will be within four hours"
+              runbook_url: https://docs.example.com/runbook#trizonedisknearlyfull
   - name: TrizoneDiskNearlyFull stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_disk_free_bytes{instance="n1:9090"}', values: "100000000000x120" }
     alert_rule_test:
       - eval_time: 45m
@@ -509,19 +547,22 @@ tests:
         exp_alerts: []
   - name: TrizoneWritesRefused fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_disk_short_of_space{instance="n1:9090"}', values: "1x10" }
     alert_rule_test:
       - eval_time: 5m
         alertname: TrizoneWritesRefused
         exp_alerts:
-          - exp_labels: { severity: page, instance: "n1:9090" }
+          - exp_labels: { severity: page, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
-              summary: "n1:9090 refuses writes that grow the data: its disk, or its log, is full"
-              runbook_url: docs/using/troubleshooting.md#trizonewritesrefused
+              summary: "us-east-1: node-n1 refuses writes that grow the data: its disk, or its log, is full"
+              runbook_url: https://docs.example.com/runbook#trizonewritesrefused
   - name: TrizoneWritesRefused stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_disk_short_of_space{instance="n1:9090"}', values: "0x10" }
     alert_rule_test:
       - eval_time: 5m
@@ -529,20 +570,23 @@ tests:
         exp_alerts: []
   - name: TrizoneLogDoesNotShrink fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_log_size_bytes{instance="n1:9090"}', values: "900x40" }
       - { series: 'trizone_storagenode_log_size_bytes_max{instance="n1:9090"}', values: "1000x40" }
     alert_rule_test:
       - eval_time: 30m
         alertname: TrizoneLogDoesNotShrink
         exp_alerts:
-          - exp_labels: { severity: ticket, instance: "n1:9090" }
+          - exp_labels: { severity: ticket, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
-              summary: "The log of n1:9090 has 90% of its bound"
-              runbook_url: docs/using/troubleshooting.md#trizonelogdoesnotshrink
+              summary: "us-east-1: The log of node-n1 has 90% of its bound"
+              runbook_url: https://docs.example.com/runbook#trizonelogdoesnotshrink
   - name: TrizoneLogDoesNotShrink stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_log_size_bytes{instance="n1:9090"}', values: "700x40" }
       - { series: 'trizone_storagenode_log_size_bytes_max{instance="n1:9090"}', values: "1000x40" }
     alert_rule_test:
@@ -551,7 +595,9 @@ tests:
         exp_alerts: []
   - name: TrizoneFlushSlow fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_flush_seconds_bucket{instance="n1:9090",le="0.2"}', values: "0+0x40" }
       - { series: 'trizone_storagenode_flush_seconds_bucket{instance="n1:9090",le="1.0"}', values: "0+100x40" }
       - { series: 'trizone_storagenode_flush_seconds_bucket{instance="n1:9090",le="+Inf"}', values: "0+100x40" }
@@ -559,13 +605,14 @@ tests:
       - eval_time: 15m
         alertname: TrizoneFlushSlow
         exp_alerts:
-          - exp_labels: { severity: ticket, instance: "n1:9090" }
+          - exp_labels: { severity: ticket, instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
-              summary: "The disk of n1:9090 takes 992ms to sync a batch of the log"
-              runbook_url: docs/using/troubleshooting.md#trizoneflushslow
+              summary: "us-east-1: The disk of node-n1 takes 992ms to sync a batch of the log"
+              runbook_url: https://docs.example.com/runbook#trizoneflushslow
   - name: TrizoneFlushSlow stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'trizone_storagenode_flush_seconds_bucket{instance="n1:9090",le="0.2"}', values: "0+100x40" }
       - { series: 'trizone_storagenode_flush_seconds_bucket{instance="n1:9090",le="1.0"}', values: "0+100x40" }
       - { series: 'trizone_storagenode_flush_seconds_bucket{instance="n1:9090",le="+Inf"}', values: "0+100x40" }
@@ -575,19 +622,22 @@ tests:
         exp_alerts: []
   - name: TrizoneLoopDelayed fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="r1:9090",process="router-r1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_loop_delay_seconds_max{job="router",instance="r1:9090"}', values: "0.75x30" }
     alert_rule_test:
       - eval_time: 20m
         alertname: TrizoneLoopDelayed
         exp_alerts:
-          - exp_labels: { severity: ticket, job: "router", instance: "r1:9090" }
+          - exp_labels: { severity: ticket, job: "router", instance: "r1:9090", name: "router-r1", region: us-east-1 }
             exp_annotations:
-              summary: "router r1:9090 is too busy: its event loop was 750ms late"
-              runbook_url: docs/using/troubleshooting.md#trizoneloopdelayed
+              summary: "us-east-1: router router-r1 is too busy: its event loop was 750ms late"
+              runbook_url: https://docs.example.com/runbook#trizoneloopdelayed
   - name: TrizoneLoopDelayed stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="r1:9090",process="router-r1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_loop_delay_seconds_max{job="router",instance="r1:9090"}', values: "0.75x3 0.01x30" }
     alert_rule_test:
       - eval_time: 20m
@@ -595,19 +645,22 @@ tests:
         exp_alerts: []
   - name: TrizoneProcessRestarts fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'process_start_time_seconds{job="storagenode",instance="n1:9090"}', values: "1x2 2x2 3x2 4x20" }
     alert_rule_test:
       - eval_time: 15m
         alertname: TrizoneProcessRestarts
         exp_alerts:
-          - exp_labels: { severity: ticket, job: "storagenode", instance: "n1:9090" }
+          - exp_labels: { severity: ticket, job: "storagenode", instance: "n1:9090", name: "node-n1", zone: a, region: us-east-1 }
             exp_annotations:
-              summary: "storagenode n1:9090 was started 3 times in 15 minutes"
-              runbook_url: docs/using/troubleshooting.md#trizoneprocessrestarts
+              summary: "us-east-1: storagenode node-n1 was started 3 times in 15 minutes"
+              runbook_url: https://docs.example.com/runbook#trizoneprocessrestarts
   - name: TrizoneProcessRestarts stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_storagenode_info{instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x120" }
       - { series: 'process_start_time_seconds{job="storagenode",instance="n1:9090"}', values: "1x5 2x20" }
     alert_rule_test:
       - eval_time: 15m
@@ -615,6 +668,7 @@ tests:
         exp_alerts: []
   - name: TrizoneClockWrong fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_clock_offset_seconds{process="a-1",region="us-east-1"}', values: "7200x5" }
       - { series: 'trizone_clock_offset_seconds{process="router at r1:8000",region="us-east-1"}', values: "-90x5" }
@@ -625,11 +679,11 @@ tests:
           - exp_labels: { severity: ticket, process: a-1, region: us-east-1 }
             exp_annotations:
               summary: "The clock of a-1 is 2h 0m 0s off the time of us-east-1"
-              runbook_url: docs/using/troubleshooting.md#trizoneclockwrong
+              runbook_url: https://docs.example.com/runbook#trizoneclockwrong
           - exp_labels: { severity: ticket, process: "router at r1:8000", region: us-east-1 }
             exp_annotations:
               summary: "The clock of router at r1:8000 is -1m 30s off the time of us-east-1"
-              runbook_url: docs/using/troubleshooting.md#trizoneclockwrong
+              runbook_url: https://docs.example.com/runbook#trizoneclockwrong
   - name: TrizoneClockWrong stays silent
     interval: 1m
     input_series:
@@ -642,6 +696,7 @@ tests:
         exp_alerts: []
   - name: TrizoneNoAgreedTime fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_clock_deletions_waiting{process="a-1",region="us-east-1"}', values: "1x10" }
       - { series: 'trizone_clock_deletions_waiting{process="b-1",region="us-east-1"}', values: "1x10" }
@@ -653,7 +708,7 @@ tests:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "2 processes of us-east-1 find no two zones that agree on the time, so deletions wait"
-              runbook_url: docs/using/troubleshooting.md#trizonenoagreedtime
+              runbook_url: https://docs.example.com/runbook#trizonenoagreedtime
   - name: TrizoneNoAgreedTime stays silent
     interval: 1m
     input_series:
@@ -665,6 +720,7 @@ tests:
         exp_alerts: []
   - name: TrizoneAutoAdminWithoutLeader fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x40" }
       - { series: 'trizone_autoadmin_info{instance="a2:9090",region="us-east-1"}', values: "1x40" }
@@ -676,8 +732,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
-              summary: "No member of auto-admin leads: tables cannot be changed and nothing is repaired; reads and writes go on"
-              runbook_url: docs/using/troubleshooting.md#trizoneautoadminwithoutleader
+              summary: "us-east-1: No member of auto-admin leads: tables cannot be changed and nothing is repaired; reads and writes go on"
+              runbook_url: https://docs.example.com/runbook#trizoneautoadminwithoutleader
   - name: TrizoneAutoAdminWithoutLeader stays silent
     interval: 1m
     input_series:
@@ -691,6 +747,7 @@ tests:
         exp_alerts: []
   - name: TrizoneCatalogBehind fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x40" }
       - { series: 'trizone_router_info{instance="r1:9090",region="us-east-1"}', values: "1x40" }
@@ -701,10 +758,10 @@ tests:
       - eval_time: 10m
         alertname: TrizoneCatalogBehind
         exp_alerts:
-          - exp_labels: { severity: ticket, region: us-east-1, job: "router", instance: "r1:9090" }
+          - exp_labels: { severity: ticket, region: us-east-1, job: "router", instance: "r1:9090", name: "r1:9090" }
             exp_annotations:
-              summary: "router r1:9090 does not follow changes of tables and placement"
-              runbook_url: docs/using/troubleshooting.md#trizonecatalogbehind
+              summary: "us-east-1: router r1:9090 does not follow changes of tables and placement"
+              runbook_url: https://docs.example.com/runbook#trizonecatalogbehind
   - name: TrizoneCatalogBehind stays silent
     interval: 1m
     input_series:
@@ -719,6 +776,7 @@ tests:
         exp_alerts: []
   - name: TrizoneArchiveLag fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x20" }
       - { series: 'trizone_autoadmin_archive_lag_seconds{instance="a1:9090"}', values: "630x20" }
@@ -728,8 +786,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
-              summary: "The archive is 10m 30s behind"
-              runbook_url: docs/using/troubleshooting.md#trizonearchivelag
+              summary: "us-east-1: The archive is 10m 30s behind"
+              runbook_url: https://docs.example.com/runbook#trizonearchivelag
   - name: TrizoneArchiveLag stays silent
     interval: 1m
     input_series:
@@ -741,6 +799,7 @@ tests:
         exp_alerts: []
   - name: TrizoneArchiveDamaged fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x20" }
       - { series: 'trizone_autoadmin_archive_damaged_objects{instance="a1:9090"}', values: "2x20" }
@@ -750,8 +809,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
-              summary: "2 objects in the archive are damaged"
-              runbook_url: docs/using/troubleshooting.md#trizonearchivedamaged
+              summary: "us-east-1: 2 objects in the archive are damaged"
+              runbook_url: https://docs.example.com/runbook#trizonearchivedamaged
   - name: TrizoneArchiveDamaged stays silent
     interval: 1m
     input_series:
@@ -763,19 +822,22 @@ tests:
         exp_alerts: []
   - name: TrizoneArchiveFailing fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="admin-1",process="admin-admin-1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_autoadmin_archive_problems{instance="admin-1"}', values: "1x30" }
     alert_rule_test:
       - eval_time: 20m
         alertname: TrizoneArchiveFailing
         exp_alerts:
-          - exp_labels: { severity: ticket, instance: "admin-1" }
+          - exp_labels: { severity: ticket, instance: "admin-1", region: us-east-1 }
             exp_annotations:
-              summary: "The archive is missing, full, incomplete or not shared: backups or restores can fail"
-              runbook_url: docs/using/troubleshooting.md#trizonearchivefailing
+              summary: "us-east-1: The archive is missing, full, incomplete or not shared: backups or restores can fail"
+              runbook_url: https://docs.example.com/runbook#trizonearchivefailing
   - name: TrizoneArchiveFailing stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="admin-1",process="admin-admin-1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_autoadmin_archive_problems{instance="admin-1"}', values: "0x15 1x15" }
     alert_rule_test:
       - eval_time: 20m
@@ -783,19 +845,22 @@ tests:
         exp_alerts: []
   - name: TrizoneTableLocked fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="admin-1",process="admin-admin-1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_autoadmin_tables_locked{instance="admin-1"}', values: "1x10" }
     alert_rule_test:
       - eval_time: 5m
         alertname: TrizoneTableLocked
         exp_alerts:
-          - exp_labels: { severity: page, instance: "admin-1" }
+          - exp_labels: { severity: page, instance: "admin-1", region: us-east-1 }
             exp_annotations:
-              summary: "The key service refuses the key of 1 tables"
-              runbook_url: docs/using/troubleshooting.md#trizonetablelocked
+              summary: "us-east-1: The key service refuses the key of 1 tables"
+              runbook_url: https://docs.example.com/runbook#trizonetablelocked
   - name: TrizoneTableLocked stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="admin-1",process="admin-admin-1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_autoadmin_tables_locked{instance="admin-1"}', values: "0x4 1x5" }
     alert_rule_test:
       - eval_time: 5m
@@ -803,19 +868,22 @@ tests:
         exp_alerts: []
   - name: TrizoneKeyServiceFailing fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="admin-1",process="admin-admin-1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_autoadmin_key_service_problem{instance="admin-1"}', values: "1x10" }
     alert_rule_test:
       - eval_time: 5m
         alertname: TrizoneKeyServiceFailing
         exp_alerts:
-          - exp_labels: { severity: page, instance: "admin-1" }
+          - exp_labels: { severity: page, instance: "admin-1", region: us-east-1 }
             exp_annotations:
-              summary: "The key service is unreachable: a storage node that restarts cannot read its tables"
-              runbook_url: docs/using/troubleshooting.md#trizonekeyservicefailing
+              summary: "us-east-1: The key service is unreachable: a storage node that restarts cannot read its tables"
+              runbook_url: https://docs.example.com/runbook#trizonekeyservicefailing
   - name: TrizoneKeyServiceFailing stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="admin-1",process="admin-admin-1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_autoadmin_key_service_problem{instance="admin-1"}', values: "0x4 1x5" }
     alert_rule_test:
       - eval_time: 5m
@@ -823,6 +891,7 @@ tests:
         exp_alerts: []
   - name: TrizoneRegionLag fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_region_lag_seconds{table="orders",receiving_region="eu-west-1"}', values: "120x20" }
     alert_rule_test:
@@ -832,7 +901,7 @@ tests:
           - exp_labels: { severity: ticket, table: "orders", receiving_region: "eu-west-1" }
             exp_annotations:
               summary: "eu-west-1 is 2m 0s behind in orders"
-              runbook_url: docs/using/troubleshooting.md#trizoneregionlag
+              runbook_url: https://docs.example.com/runbook#trizoneregionlag
   - name: TrizoneRegionLag stays silent
     interval: 1m
     input_series:
@@ -843,6 +912,7 @@ tests:
         exp_alerts: []
   - name: TrizoneRegionUnreachable fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_region_unreachable{receiving_region="eu-west-1"}', values: "1x20" }
     alert_rule_test:
@@ -852,7 +922,7 @@ tests:
           - exp_labels: { severity: page, receiving_region: "eu-west-1" }
             exp_annotations:
               summary: "The replicators of eu-west-1 do not answer"
-              runbook_url: docs/using/troubleshooting.md#trizoneregionunreachable
+              runbook_url: https://docs.example.com/runbook#trizoneregionunreachable
   - name: TrizoneRegionUnreachable stays silent
     interval: 1m
     input_series:
@@ -863,6 +933,7 @@ tests:
         exp_alerts: []
   - name: TrizoneRegionClockAhead fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_region_parked{table="orders",receiving_region="eu-west-1"}', values: "1x20" }
     alert_rule_test:
@@ -872,7 +943,7 @@ tests:
           - exp_labels: { severity: page, table: "orders", receiving_region: "eu-west-1" }
             exp_annotations:
               summary: "eu-west-1 takes no changes of orders: clocks differ by more than a minute"
-              runbook_url: docs/using/troubleshooting.md#trizoneregionclockahead
+              runbook_url: https://docs.example.com/runbook#trizoneregionclockahead
   - name: TrizoneRegionClockAhead stays silent
     interval: 1m
     input_series:
@@ -883,6 +954,7 @@ tests:
         exp_alerts: []
   - name: TrizoneStrongTableUnavailable fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_journal_has_leader{instance="a",region="eu-west-1",table="accounts"}', values: "0x40" }
       - { series: 'trizone_journal_has_leader{instance="a",region="eu-west-1",table="locks"}', values: "1x40" }
@@ -894,11 +966,11 @@ tests:
           - exp_labels: { severity: page, region: "eu-west-1", table: "accounts" }
             exp_annotations:
               summary: "eu-west-1 cannot serve or vote for the strong table accounts"
-              runbook_url: docs/using/troubleshooting.md#trizonestrongtableunavailable
+              runbook_url: https://docs.example.com/runbook#trizonestrongtableunavailable
           - exp_labels: { severity: page, region: "eu-west-1", table: "locks" }
             exp_annotations:
               summary: "eu-west-1 cannot serve or vote for the strong table locks"
-              runbook_url: docs/using/troubleshooting.md#trizonestrongtableunavailable
+              runbook_url: https://docs.example.com/runbook#trizonestrongtableunavailable
   - name: TrizoneStrongTableUnavailable stays silent
     interval: 1m
     input_series:
@@ -911,6 +983,7 @@ tests:
         exp_alerts: []
   - name: TrizoneStrongTableRegionSilent fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_journal_silent_regions{instance="a",region="eu-west-1",table="accounts"}', values: "1x40" }
     alert_rule_test:
@@ -920,7 +993,7 @@ tests:
           - exp_labels: { severity: ticket, table: "accounts" }
             exp_annotations:
               summary: "A region of accounts does not answer: the loss of another would stop the table"
-              runbook_url: docs/using/troubleshooting.md#trizonestrongtableregionsilent
+              runbook_url: https://docs.example.com/runbook#trizonestrongtableregionsilent
   - name: TrizoneStrongTableRegionSilent stays silent
     interval: 1m
     input_series:
@@ -931,6 +1004,7 @@ tests:
         exp_alerts: []
   - name: TrizoneJournalGrows fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_journal_kept_entries{instance="a",region="eu-west-1",table="accounts"}', values: "0+600x40" }
     alert_rule_test:
@@ -940,7 +1014,7 @@ tests:
           - exp_labels: { severity: ticket, region: "eu-west-1", table: "accounts" }
             exp_annotations:
               summary: "The journal of accounts keeps growing in eu-west-1"
-              runbook_url: docs/using/troubleshooting.md#trizonejournalgrows
+              runbook_url: https://docs.example.com/runbook#trizonejournalgrows
   - name: TrizoneJournalGrows stays silent
     interval: 1m
     input_series:
@@ -952,20 +1026,24 @@ tests:
         exp_alerts: []
   - name: TrizoneTriggerLag fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="r1",process="router-r1",region="us-east-1"}', values: "0x120" }
+      - { series: 'trizone_clock_deletions_waiting{instance="r2",process="router-r2",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_router_trigger_lag_seconds{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "600x7 stale" }
       - { series: 'trizone_router_trigger_lag_seconds{instance="r2",kind="lambda",table="orders",target="count",mapping="m"}', values: "_x8 600x10" }
     alert_rule_test:
       - eval_time: 10m
         alertname: TrizoneTriggerLag
         exp_alerts:
-          - exp_labels: { severity: ticket, kind: lambda, table: orders, target: count, mapping: m }
+          - exp_labels: { severity: ticket, kind: lambda, table: orders, target: count, mapping: m, region: us-east-1 }
             exp_annotations:
-              summary: "count is 10m 0s behind the changes of orders"
-              runbook_url: docs/using/troubleshooting.md#trizonetriggerlag
+              summary: "us-east-1: count is 10m 0s behind the changes of orders"
+              runbook_url: https://docs.example.com/runbook#trizonetriggerlag
   - name: TrizoneTriggerLag stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="r1",process="router-r1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_router_trigger_lag_seconds{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "0x6 600x20" }
     alert_rule_test:
       - eval_time: 10m
@@ -973,19 +1051,22 @@ tests:
         exp_alerts: []
   - name: TrizoneTriggerDropsRecords fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="r1",process="router-r1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_router_trigger_failures_total{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "0x5 1x20" }
     alert_rule_test:
       - eval_time: 10m
         alertname: TrizoneTriggerDropsRecords
         exp_alerts:
-          - exp_labels: { severity: ticket, kind: lambda, table: orders, target: count, mapping: m }
+          - exp_labels: { severity: ticket, kind: lambda, table: orders, target: count, mapping: m, region: us-east-1 }
             exp_annotations:
-              summary: "Changes of orders were given up and will not reach count"
-              runbook_url: docs/using/troubleshooting.md#trizonetriggerdropsrecords
+              summary: "us-east-1: Changes of orders were given up and will not reach count"
+              runbook_url: https://docs.example.com/runbook#trizonetriggerdropsrecords
   - name: TrizoneTriggerDropsRecords stays silent
     interval: 1m
     input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="r1",process="router-r1",region="us-east-1"}', values: "0x120" }
       - { series: 'trizone_router_trigger_failures_total{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "7x5 0x20" }
     alert_rule_test:
       - eval_time: 10m
@@ -993,6 +1074,7 @@ tests:
         exp_alerts: []
   - name: TrizoneTriggerUnowned fires
     interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
       - { series: 'trizone_router_info{instance="r1",region="us-east-1"}', values: "1x20" }
       - { series: 'trizone_router_triggers_enabled{instance="r1",kind="lambda"}', values: "3x20" }
@@ -1007,7 +1089,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1, kind: lambda }
             exp_annotations:
               summary: "No router of us-east-1 delivers 3 of its lambda triggers"
-              runbook_url: docs/using/troubleshooting.md#trizonetriggerunowned
+              runbook_url: https://docs.example.com/runbook#trizonetriggerunowned
   - name: TrizoneTriggerUnowned stays silent
     interval: 1m
     input_series:

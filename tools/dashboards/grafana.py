@@ -1,0 +1,139 @@
+"""Turns a board into Grafana's JSON."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any, TypeAlias
+
+from tools.dashboards.health import DOWN, FAULTS
+from tools.dashboards.model import GRAY, GREEN, ORANGE, RED, UNKNOWN, Board, Panel, Query, Stat
+
+Json: TypeAlias = dict[str, Any]
+
+COLUMNS = 24
+CHART_HEIGHT, STAT_HEIGHT = 7, 4
+SOURCE = {"type": "prometheus", "uid": "prometheus"}
+SCRAPE_INTERVAL = "5s"
+_SHARED_CROSSHAIR = 1
+_ON_TIME_RANGE_CHANGE = 2
+
+
+def render(board: Board) -> str:
+    """The dashboard's JSON."""
+    marks = [_marks("Down", DOWN, "region,name", RED), _marks("Injected fault", FAULTS, "region,kind,target", ORANGE)]
+    dashboard = {
+        "schemaVersion": 36,
+        "uid": board.uid,
+        "title": board.title,
+        "description": board.description,
+        "tags": ["trizone"],
+        "refresh": SCRAPE_INTERVAL,
+        "time": {"from": "now-15m", "to": "now"},
+        "timezone": "browser",
+        "graphTooltip": _SHARED_CROSSHAIR,
+        "links": [{"type": "dashboards", "title": "Trizone", "tags": ["trizone"], "keepTime": True}],
+        "annotations": {"list": marks},
+        "templating": {"list": [_variable(name, query) for name, query in board.variables.items()]},
+        "panels": [panel | {"id": number} for number, panel in enumerate(_laid_out(board), 1)],
+    }
+    return json.dumps(dashboard, sort_keys=True, indent=2) + "\n"
+
+
+def _marks(title: str, expression: str, labels: str, color: str) -> Json:
+    """Shade the charts while a series exists. Labels become tags, because Grafana reads a mark's text as HTML."""
+    return {
+        "name": title,
+        "titleFormat": title,
+        "datasource": SOURCE,
+        "enable": True,
+        "expr": expression,
+        "step": SCRAPE_INTERVAL,  # the default of a minute would miss most faults
+        "tagKeys": labels,
+        "iconColor": color,
+    }
+
+
+def _variable(name: str, query: str) -> Json:
+    return {
+        "type": "query",
+        "name": name,
+        "label": name.capitalize(),
+        "datasource": SOURCE,
+        "query": query,
+        "refresh": _ON_TIME_RANGE_CHANGE,
+        "multi": True,
+        "includeAll": True,
+        "allValue": ".*",
+    }
+
+
+def _laid_out(board: Board) -> Iterator[Json]:
+    bottom = 0
+    for title, panels in board.rows:
+        position = {"x": 0, "y": bottom, "w": COLUMNS, "h": 1}
+        yield {"type": "row", "title": title, "collapsed": False, "panels": [], "gridPos": position}
+        left, top = 0, bottom + 1
+        for panel in panels:
+            if left + panel.width > COLUMNS:
+                left, top = 0, bottom
+            height = STAT_HEIGHT if isinstance(panel, Stat) else CHART_HEIGHT
+            content = _stat(panel) if isinstance(panel, Stat) else _chart(panel)
+            yield content | {"gridPos": {"x": left, "y": top, "w": panel.width, "h": height}}
+            left, bottom = left + panel.width, max(bottom, top + height)
+
+
+def _panel(panel: Panel, defaults: Json, overrides: list[Json]) -> Json:
+    links = [{"title": "Details", "url": panel.link}] if panel.link else []
+    return {
+        "title": panel.title,
+        "description": panel.description,
+        "datasource": SOURCE,
+        "fieldConfig": {"defaults": {"unit": panel.unit, "links": links, **defaults}, "overrides": overrides},
+        "targets": [_target(number, query, isinstance(panel, Stat)) for number, query in enumerate(panel.queries)],
+    }
+
+
+def _target(number: int, query: Query, is_instant: bool) -> Json:
+    """A tile needs an instant query: of a range, it would show the last value of a series that has ended."""
+    return {
+        "refId": chr(ord("A") + number),
+        "expr": query.expression,
+        "legendFormat": query.legend,
+        "instant": is_instant,
+        "range": not is_instant,
+    }
+
+
+def _chart(panel: Panel) -> Json:
+    defaults: Json = {"custom": {"fillOpacity": 10}}
+    if not panel.may_be_negative:
+        defaults["min"] = 0
+    return _panel(panel, defaults, []) | {"type": "timeseries"}
+
+
+def _stat(panel: Stat) -> Json:
+    texts = {str(value): {"text": text} for value, text in {UNKNOWN: "unknown", **panel.texts}.items()}
+    defaults = {
+        "color": {"mode": "thresholds"},
+        "thresholds": _thresholds(panel.colors),
+        "mappings": [{"type": "value", "options": texts}],
+        "noValue": "unknown",
+    }
+    green = {
+        "matcher": {"id": "byRegexp", "options": f"/{panel.green_if}/"},
+        "properties": [{"id": "thresholds", "value": _thresholds({0: GREEN})}],
+    }
+    options = {
+        "colorMode": "background",
+        "graphMode": "none",
+        "textMode": "value_and_name",
+        "reduceOptions": {"calcs": ["last"], "values": False},
+    }
+    return _panel(panel, defaults, [green] if panel.green_if else []) | {"type": "stat", "options": options}
+
+
+def _thresholds(colors: Mapping[float, str]) -> Json:
+    """The first step is also the colour of a panel without data."""
+    steps = [{"value": value, "color": color} for value, color in sorted(colors.items())]
+    return {"mode": "absolute", "steps": [{"value": None, "color": GRAY}, *steps]}
