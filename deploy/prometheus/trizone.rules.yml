@@ -89,10 +89,10 @@ groups:
         expr: >-
           sum by (region, status) (irate(trizone_router_requests_total[2m])
           * on (instance) group_left (region) instance:trizone:info) > 0
-      # Calls wait and nothing is answered. The errors only follow when the routers give up, after 25 s.
+      # Calls are retried and nothing is answered. The errors only follow when the routers give up, after 25 s.
       - record: region:trizone_stalled:info
         expr: >-
-          group by (region) ((trizone_router_calls_outstanding > 0 and trizone_router_calls_outstanding offset 5s > 0)
+          group by (region) ((trizone_router_calls_retrying > 0 and trizone_router_calls_retrying offset 5s > 0)
           * on (instance) group_left (region) instance:trizone:info) unless on (region) status:trizone_requests:irate
 
   - name: trizone-serving
@@ -480,11 +480,11 @@ groups:
           summary: "{{ $labels.region }} cannot serve or vote for the strong table {{ $labels.table }}"
           runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonestrongtableunavailable'
       - alert: TrizoneStrongTableRegionSilent
-        expr: max by (table) (trizone_journal_silent_regions) > 0
+        expr: max by (region, table) (trizone_journal_silent_regions) > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "A region of {{ $labels.table }} does not answer: the loss of another would stop the table"
+          summary: "{{ with $labels.region }}Seen from {{ . }}: {{ end }}A region of {{ $labels.table }} does not answer: the loss of another would stop the table"
           runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonestrongtableregionsilent'
       - alert: TrizoneJournalGrows
         expr: >-

@@ -6,12 +6,13 @@ import shutil
 import signal
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
 
 from tests.integration.monitoring import PROMETHEUS, TABLE, client_of, discover, load, make_table, scraping, targets_of
-from tests.support.launching import pids_of, running, status_of
+from tests.support.launching import eventually, pids_of, running, status_of
 from tools.dashboards.__main__ import FOLDER
 from tools.dashboards.viewer import DashboardViewer
 from trizone.faults import Faults
@@ -174,6 +175,11 @@ def lose_nodes(cluster, items):
     assert cluster.latest_items() == [items]
 
 
+def is_stalled(prometheus):
+    time.sleep(POLL_S)
+    return DashboardViewer(f"http://{prometheus}", time.time(), 0).series({"expr": "region:trizone_stalled:info"})
+
+
 def lose_routers(cluster):
     routers = [each["name"] for each in cluster.processes if each["role"] == "router"]
     cluster.kill(*routers)
@@ -224,8 +230,11 @@ def test_every_tile_tells_the_truth(tmp_path):
             Faults(client.meta.endpoint_url, ("any", "any")).add("throttle", table=TABLE, seconds=0.1)
             items = client.scan(TableName=TABLE, Select="COUNT", ConsistentRead=True)["Count"]
             cluster.shows({})
-            with cluster.without_restarts():
+            with ThreadPoolExecutor() as pool, cluster.without_restarts():
                 lose_nodes(cluster, items)
+                write = pool.submit(client.put_item, TableName=TABLE, Item={"pk": {"S": "waits"}})
+                eventually(lambda: is_stalled(static), WAIT_S)
+            write.result()
             for lose in (lose_routers, lose_auto_admin):
                 cluster.shows({})
                 with cluster.without_restarts():

@@ -54,7 +54,7 @@ def _as_label(label: str, text: str, by: str, expression: str) -> str:
 SERVED = (
     _verdict(
         "Clients are served",
-        "Judged by routers, leaders and the latest answers. Stalled: calls wait, and nothing is answered.",
+        "Judged by routers, leaders and the latest answers. Stalled: calls are retried, and nothing is answered.",
         "/d/trizone-table?${__url_time_range}",
         ("no router", RED, _NO_ROUTER),
         ("no leaders", RED, f"{_NO_NODE} or ({_LEADERLESS} > 0) == {_PARTITIONS}"),

@@ -64,7 +64,10 @@ OVERVIEW = Board(
                 Panel(
                     "Calls that wait for storage nodes",
                     "They rise as soon as partitions stop. Clients only get their errors 25 s later.",
-                    (by_process("trizone_router_calls_outstanding"),),
+                    (
+                        by_process("trizone_router_calls_outstanding"),
+                        by_process("trizone_router_calls_retrying", "retrying"),
+                    ),
                 ),
                 Panel(
                     "Consumed capacity",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tools.dashboards.model import Board, Panel, Query, by_process, located
+from tools.dashboards.model import Board, Panel, Query, by_process, by_region, located
 
 _OF_TABLE = '{table=~"$table"}'
 _SOURCE = "{{table}} {{index}}"
@@ -104,7 +104,7 @@ TABLE = Board(
                     "Hottest key's share",
                     "Of each partition's load. The command trizone table hot names the keys.",
                     (
-                        Query(
+                        by_region(
                             f"trizone_autoadmin_partition_hottest_key_ratio{_OF_TABLE}",
                             "{{table}} {{index}} {{partition}}",
                         ),

@@ -341,13 +341,13 @@ tests:
     interval: 1m
     input_series:
       - { series: 'trizone_router_info{instance="r1",region="stalled"}', values: "1x3" }
-      - { series: 'trizone_router_calls_outstanding{instance="r1"}', values: "8x3" }
+      - { series: 'trizone_router_calls_retrying{instance="r1"}', values: "8x3" }
       - { series: 'trizone_router_requests_total{instance="r1",status="200"}', values: "90x3" }
       - { series: 'trizone_router_info{instance="r2",region="idle"}', values: "1x3" }
-      - { series: 'trizone_router_calls_outstanding{instance="r2"}', values: "0x3" }
+      - { series: 'trizone_router_calls_retrying{instance="r2"}', values: "0x3" }
       - { series: 'trizone_router_requests_total{instance="r2",status="200"}', values: "90x3" }
       - { series: 'trizone_router_info{instance="r3",region="busy"}', values: "1x3" }
-      - { series: 'trizone_router_calls_outstanding{instance="r3"}', values: "8x3" }
+      - { series: 'trizone_router_calls_retrying{instance="r3"}', values: "8x3" }
       - { series: 'trizone_router_requests_total{instance="r3",status="200"}', values: "0+90x3" }
     promql_expr_test:
       - expr: region:trizone_stalled:info

@@ -990,9 +990,9 @@ tests:
       - eval_time: 30m
         alertname: TrizoneStrongTableRegionSilent
         exp_alerts:
-          - exp_labels: { severity: ticket, table: "accounts" }
+          - exp_labels: { severity: ticket, region: eu-west-1, table: "accounts" }
             exp_annotations:
-              summary: "A region of accounts does not answer: the loss of another would stop the table"
+              summary: "Seen from eu-west-1: A region of accounts does not answer: the loss of another would stop the table"
               runbook_url: https://docs.example.com/runbook#trizonestrongtableregionsilent
   - name: TrizoneStrongTableRegionSilent stays silent
     interval: 1m

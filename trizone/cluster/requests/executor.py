@@ -149,6 +149,10 @@ class Executor:
         """The number of calls in flight."""
         return self._outstanding
 
+    def count_retrying(self) -> int:
+        """Count the calls in flight that have had to back off."""
+        return sum(each.done is not None and each.pauses > 0 for each in self._pending())
+
     @property
     def topology(self) -> Topology:
         """The view to plan calls by: the catalog with the splits that refusals have reported."""
@@ -434,12 +438,15 @@ class Executor:
             else:
                 heappush(self._retry_heap, (now + PAUSE_MAX, next(self._retry_order), request, 0))
 
-    def _end_overdue(self, now: float) -> None:
-        """Fail the requests whose deadline has passed, and drop state that is no longer needed."""
+    def _pending(self) -> list[PendingRequest]:
         requests = [each for _, _, each, _ in self._retry_heap] + [each for each, _ in self._awaiting_catalog]
         for lane in self._lanes.values():
             requests += lane.requests()
-        for request in requests:
+        return requests
+
+    def _end_overdue(self, now: float) -> None:
+        """Fail the requests whose deadline has passed, and drop state that is no longer needed."""
+        for request in self._pending():
             if (self.clients.of(request.call, request.deadline) if self.clients else request.deadline) <= now:
                 self._finish(request, out_of_time(request))
         for lane in list(self._lanes.values()):
