@@ -153,13 +153,13 @@ class Tables:
     async def _grow(self, make: Make) -> Topology:
         until = asyncio.get_running_loop().time() + REPORTS_SECONDS
         while True:
+            self._adoption.check()  # the first reports may have come during a wait, also for the key service
             try:
                 return await self._control.grow(make)
             except TooFewZonesError:
                 if asyncio.get_running_loop().time() >= until:
                     raise
             await asyncio.sleep(REPORTS_STEP_SECONDS)
-            self._adoption.check()
 
     def _place(
         self, catalog: Catalog, table: Table, indexes: Sequence[Index], *, with_table: bool = False

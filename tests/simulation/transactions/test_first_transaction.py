@@ -1,11 +1,14 @@
 """A durable cluster has its ledger as soon as a transaction can span partitions, so none needs auto-admin."""
 
 import asyncio
+from copy import deepcopy
+from unittest.mock import patch
 
 import pytest
 
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from trizone.autoadmin.table_keys import TableKeyControl
 from trizone.cluster import ledger
 
 
@@ -39,3 +42,32 @@ def test_the_first_transaction_succeeds_while_auto_admin_is_down(prepare, partit
         assert not reply.error, reply
 
     run(1, story, partitions=partitions, in_memory=True)
+
+
+@pytest.mark.extended
+def test_the_ledger_is_not_added_to_a_catalog_that_is_older_than_the_nodes_copy():
+    """Both would have the same version afterwards, so the newer one would never be adopted."""
+
+    async def slow_key_service(_, table, **_options):
+        await asyncio.sleep(3)
+        return table
+
+    async def story(world):
+        admin = world.cluster.auto_admin
+        with patch("trizone.autoadmin.early_ledger.lacks_ledger", return_value=False):  # as in an older release
+            await world.start()
+            await asyncio.sleep(3)
+            backup = deepcopy(admin._state._records)
+            await world.client.call("UpdateTable", {"TableName": TABLE, "DeletionProtectionEnabled": True})
+            await asyncio.sleep(1)
+            newest = admin.service.topology.table_named(TABLE)
+            await admin.crash()
+        await world.node("node-c").crash()  # the adoption waits for it
+        admin._state._records = backup
+        with patch.object(TableKeyControl, "for_new_table", slow_key_service):
+            admin.start()
+            await asyncio.sleep(15)
+        assert admin.service.topology.table_named(TABLE) == newest
+        assert admin.service.topology.internal_table(ledger.PURPOSE) is not None
+
+    run(1, story, partitions=2, in_memory=True)
