@@ -120,9 +120,8 @@ class Replicas:
         if log_only:
             self._add(found.partition, found.replica, place, origin, MemoryStore())
         else:
-            is_young = (
-                place is None or topology.partition(place.parent) is not None
-            )  # unlisted, or its parent is listed
+            # It is not listed yet, or its parent still is.
+            is_young = place is None or topology.partition(place.parent) is not None
             self._recover_full(found, place, origin, is_young=is_young)
 
     def _recover_full(

@@ -2,7 +2,7 @@
 
 Invariants:
 - The old store stays until the new one is complete, and nothing runs between the last check and the swap. Only a
-  peer's snapshot waits there for a flush, and no other replacement can overtake it then.
+  peer's snapshot waits there for a flush or for space, and no other replacement can overtake it then.
 - The replica's log continues the new store.
 - Whatever the outcome, the store that is not in use is closed and deleted.
 

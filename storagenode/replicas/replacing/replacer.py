@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
+from typing import Final
 
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.membership import Membership
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.replacing.causes import RULES, Cause, Resumption, Room
-from trizone.storagenode.replicas.replacing.state import StorePhase
-from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import Restoration, Staged, Store, StoreBroken, StoreError, StoreFull
+
+SWAP_TIMEOUT_S: Final = 30.0
+"""How long a recorded snapshot's swap waits for space. A restart may help after that, as it can free the old store."""
 
 
 class NoRoom(StoreFull):
@@ -60,8 +65,8 @@ class Replacer:
     async def replace(self, hosted: HostedReplica, replacement: Replacement) -> bool:
         """Build a store and swap it in. Return False if it is not wanted any more, or none was built.
 
-        Raises HalfReplaced. After any other StoreError or OSError the replica is unchanged. Nothing waits for space
-        here, because that would block the snapshots that free some.
+        Raises HalfReplaced. After any other StoreError or OSError the replica is unchanged. Only a recorded snapshot
+        waits for space here, because waiting blocks the snapshots that free some.
         """
         if not RULES[replacement.cause].locks:
             return _is_wanted(hosted, replacement) and await self._build_and_swap(hosted, replacement)
@@ -84,39 +89,53 @@ class Replacer:
                 await replacement.catch_up(staged.store)
             is_swapped = _passes_last_check(hosted, replacement, staged.store)
             if is_swapped and replacement.manifest is not None:
-                is_swapped = await self._record(hosted, replacement.manifest)
+                is_swapped = await self._record_and_swap(hosted, replacement.manifest, staged.restoration)
+            elif is_swapped:
+                self._swap(hosted, replacement.cause, staged.restoration)
             if is_swapped:
-                self._swap_and_resume(hosted, replacement, staged.restoration)
+                with _without_way_back(hosted):
+                    _resume(hosted, replacement)
+                replacement.on_resumed()
             await self._executor.run(staged.restoration.discard)  # freeing a large file takes seconds
         except BaseException:  # including cancellation: a store left open cannot be recreated
             staged.restoration.discard()
             raise
         return is_swapped
 
-    async def _record(self, hosted: HostedReplica, manifest: Manifest) -> bool:
-        """Record a peer's snapshot in the log, durably. Return whether the replica is still there."""
+    async def _record_and_swap(self, hosted: HostedReplica, manifest: Manifest, restoration: Restoration) -> bool:
+        """Record a peer's snapshot in the log, durably, and swap. Return whether the replica is still there."""
         hosted.store_state = hosted.store_state.record()
         hosted.lose_state()  # a leader steps down, since its new machine would not know the writes in flight
         membership = Membership.decode(manifest.membership)
         hosted.perform(hosted.replica.snapshots.install(manifest.position, manifest.epoch, membership))
         await self._flusher.flushed()
-        return not hosted.dropped
+        waited_s = 0.0
+        with _without_way_back(hosted):
+            while not hosted.dropped:
+                try:
+                    self._swap(hosted, Cause.PEER, restoration)
+                    return True
+                except OSError as error:
+                    if not is_out_of_space(error) or waited_s >= SWAP_TIMEOUT_S:
+                        raise
+                    self._space.write_failed(error)
+                await asyncio.sleep(RETRY_SECONDS)
+                waited_s += RETRY_SECONDS
+        return False
 
-    def _swap_and_resume(self, hosted: HostedReplica, replacement: Replacement, restoration: Restoration) -> None:
-        has_way_back = hosted.store_state.phase is not StorePhase.RECORDED
-        swapped = hosted.store_state.swap(replacement.cause)
-        try:
-            swap_in(self._space, replacement.cause, restoration, hosted.store)
-            has_way_back = False
-            hosted.store_state = swapped
-            _resume(hosted, replacement)
-        except (OSError, StoreError) as error:
-            if has_way_back:
-                raise
-            raise HalfReplaced(
-                f"the store of partition {hosted.partition_id} could not be replaced: {error}"
-            ) from error
-        replacement.on_resumed()
+    def _swap(self, hosted: HostedReplica, cause: Cause, restoration: Restoration) -> None:
+        swapped = hosted.store_state.swap(cause)
+        swap_in(self._space, cause, restoration, hosted.store)
+        hosted.store_state = swapped
+
+
+@contextmanager
+def _without_way_back(hosted: HostedReplica) -> Iterator[None]:
+    """Turn the errors of disks and stores into HalfReplaced."""
+    try:
+        yield
+    except (OSError, StoreError) as error:
+        raise HalfReplaced(f"the store of partition {hosted.partition_id} could not be replaced: {error}") from error
 
 
 def has_room(space: DiskSpace, cause: Cause, size: int, *, freed: int = 0) -> bool:

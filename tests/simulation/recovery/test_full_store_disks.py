@@ -1,5 +1,6 @@
-"""A disk that is full for one call, at any step of a store's replacement, costs no more than another attempt."""
+"""A disk that is briefly full, at any step of a store's replacement, costs no more than another attempt."""
 
+import asyncio
 import errno
 from contextlib import ExitStack
 from itertools import count
@@ -8,7 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness.replicas import follower
-from tests.simulation.harness.snapshot_cluster import run
+from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.support.tiers import tiered
 from trizone.storagenode.replicas.health import Damage
 
@@ -69,3 +70,34 @@ def test_every_step_survives_a_full_disk(cause):
         await world.check_items()
 
     run(5, story, snapshot_log_bytes=64 << 20)
+
+
+@pytest.mark.parametrize("then", tiered(extended=["space"], slow=["a drop", "no space"]))
+def test_the_swap_of_a_recorded_snapshot_waits_a_while_for_space(then):
+    async def story(world):
+        await world.start()
+        await world.write(3)
+        await world.settle()
+        member = world.node(follower(world))
+        node, (hosted,) = member.node, member.hosted_all()
+        with patch.object(member.store_disk, "rename", side_effect=OSError(errno.ENOSPC, "full")) as rename:
+            member.process.call(hosted.events.damaged, hosted, Damage.DIVERGED, "a bit flipped")
+            assert await world.cluster.until(lambda: rename.called, 30, 0.1)
+            await world.write(3)
+            await asyncio.sleep(3)
+            assert node.tasks.error is None
+            if then == "a drop":
+                await world.client.call("DeleteTable", {"TableName": TABLE})
+                assert await world.cluster.until(lambda: not node.snapshots.copier.bulk.locked(), 10, 0.1)
+                assert node.tasks.error is None
+                return
+            if then == "no space":
+                member.disk_fails = True
+                assert await world.cluster.until(lambda: member.down, 40, 0.5)
+        if member.down:
+            member.start()
+        await world.settle()
+        world.check()
+        await world.check_items()
+
+    run(5, story)
