@@ -228,9 +228,11 @@ class SnapshotCopier:
         """Delete a snapshot whose rows a peer has found damaged, unless they are intact here.
 
         The peer's own disk may be at fault, and this may be the only good copy. Without keys, its word must do.
+        A replica whose store is lost or damaged keeps the snapshot, since it could take no other.
         """
         async with self.bulk:
-            if hosted.dropped or not self.space.request(snapshot.manifest.store_bytes):
+            can_take_another = has_state(hosted) and hosted.health.has_intact_rows
+            if not (can_take_another and self.space.request(snapshot.manifest.store_bytes)):
                 return
             try:
                 if hosted.store.keys.missing:

@@ -87,6 +87,8 @@ class _Fetch:
     """The source while no leader is heard."""
     has_parent: Callable[[], bool] = lambda: False
     asked_node: int = 0
+    is_receiving: bool = False
+    """Whether the last call made progress. Another source would begin the download again."""
     reserved_bytes: int = 0
     is_superseded: bool = False
     """Whether a `mend` waits for this one to end."""
@@ -134,7 +136,8 @@ class Installer:
     def install(self, hosted: HostedReplica, live_peer: int, has_parent: Callable[[], bool]) -> None:
         """Fetch a snapshot in the background, while the replica wants one and no parent here supplies its state."""
         if (running := self._fetches.get(hosted.partition_id)) is not None:
-            running.live_peer = live_peer or running.live_peer
+            if live_peer and not (running.live_peer and running.is_receiving):
+                running.live_peer = live_peer
         elif self._source_of(hosted, fetch := _Fetch(live_peer=live_peer, has_parent=has_parent)):
             self._fetches[hosted.partition_id] = fetch
             if not self._copier.space.short:
@@ -232,8 +235,9 @@ class Installer:
                 chunk = 0 if incoming is None else incoming.writer.chunks
                 if (reply := await self._request_chunk(hosted, fetch, incoming, chunk)) is not None:
                     answered_at = asked_at
+                fetch.is_receiving = reply is not None and reply.state in (_Reply.CHUNK, _Reply.PACED)
                 if reply is None or reply.state != _Reply.CHUNK:
-                    empty_calls = 0 if reply is not None and reply.state == _Reply.PACED else empty_calls + 1
+                    empty_calls = 0 if fetch.is_receiving else empty_calls + 1
                     may_resume = incoming is not None and self._clock.boottime() - answered_at < SILENCE_MAX_S
                     if outcome := self._reason_to_give_up(fetch, reply, empty_calls, may_resume=may_resume):
                         fetch.outcome = outcome
@@ -256,6 +260,7 @@ class Installer:
                 await self._executor.run(incoming.writer.abort)
             raise
         finally:
+            fetch.is_receiving = False
             if incoming is not None:
                 incoming.writer.close()
         return None
@@ -309,6 +314,7 @@ class Installer:
             chunk=chunk,
             commit=commit,
             commit_epoch=hosted.replica.epoch_at(commit),
+            epoch=hosted.replica.epoch,
         )
         return await self._call(hosted, node, request)
 

@@ -106,7 +106,7 @@ class SnapshotSource:
         replica = hosted.replica
         if request.commit:
             now = self._clock.boottime()
-            hosted.perform(replica.snapshots.peer_committed(request.commit, request.commit_epoch, now))
+            hosted.perform(replica.snapshots.peer_committed(request.commit, request.commit_epoch, request.epoch, now))
         if request.damaged:
             self._close(hosted.partition_id)
             newest = self._folder.newest(hosted.partition_id, replica.replica)

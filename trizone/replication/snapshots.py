@@ -62,17 +62,21 @@ class SnapshotRules:
         transitions.trim_memory(state)  # evicts the cached entries that are now applied
         return transitions.finish(state, effects)
 
-    def peer_committed(self, position: int, epoch: int, now: float) -> Effects:
+    def peer_committed(self, position: int, epoch: int, peer_epoch: int, now: float) -> Effects:
         """Adopt the commit of an entry from a peer that needs a snapshot of it, while no leader can announce that.
 
-        Position and epoch identify a prefix of the log, so a log with another entry there commits nothing.
+        Position and epoch identify a prefix of the log, so a log with another entry there commits nothing. The replica
+        enters the peer's current epoch, because a leader of an earlier one may still try to replace the entry.
         """
         state = self._state
+        effects = EffectsBuilder()
         if state.leading is None and not state.hears_leader(now) and state.log.epoch_at(position) == epoch:
+            if peer_epoch > state.epoch:
+                transitions.raise_epoch(state, peer_epoch, now, effects)
             state.matched = max(state.matched, position)
             transitions.commit_to(state, position)
             state.snapshot_need.stop_catching_up()
-        return transitions.finish(state, EffectsBuilder())
+        return transitions.finish(state, effects)
 
     def request_repair(self, covers: int) -> None:
         """Request a snapshot that covers this position, for damage that local repair cannot fix.

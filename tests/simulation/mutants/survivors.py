@@ -16,6 +16,6 @@ def source_ignores_the_commits_epoch():
     """A replica commits whichever entry it has at the position that a peer names."""
 
     def make(committed):
-        return lambda rules, position, _, now: committed(rules, position, rules._state.epoch_at(position) or 0, now)
+        return lambda rules, position, _, *rest: committed(rules, position, rules._state.epoch_at(position) or 0, *rest)
 
     return patched(SnapshotRules, "peer_committed", make)
