@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any, TypeAlias
 
-from tools.dashboards.health import DOWN, FAULTS
+from tools.dashboards.health import DOWN, FAULTS, after_first_scrapes
 from tools.dashboards.model import GRAY, GREEN, ORANGE, RED, UNKNOWN, Board, Panel, Query, Stat
 
 Json: TypeAlias = dict[str, Any]
@@ -21,7 +21,10 @@ _ON_TIME_RANGE_CHANGE = 2
 
 def render(board: Board) -> str:
     """The dashboard's JSON."""
-    marks = [_marks("Down", DOWN, "region,name", RED), _marks("Injected fault", FAULTS, "region,kind,target", ORANGE)]
+    marks = [
+        _marks("Down", after_first_scrapes(DOWN), "region,name", RED),
+        _marks("Injected fault", FAULTS, "region,kind,target", ORANGE),
+    ]
     dashboard = {
         "schemaVersion": 36,
         "uid": board.uid,

@@ -30,6 +30,11 @@ AVAILABILITY = (
 )
 
 
+def after_first_scrapes(expression: str) -> str:
+    """Leave out the start of Prometheus, when processes seem down because it has not scraped them yet."""
+    return f"({expression}) and on () {_REGIONS} offset 5s"
+
+
 def _verdict(title: str, description: str, link: str, *cases: tuple[str, str, str]) -> Stat:
     """A tile that shows, for each region, the first (text, colour, condition) whose condition has a result."""
     texts, colors, conditions = zip(*cases, strict=True)
@@ -118,7 +123,7 @@ FAILED = (
             f" * {_as_label('down', '($1 down)', 'region, zone', f'sum by (region, zone) (1 - {_NODES})')}",
             "{{region}} {{zone}} {{down}}",
         ),
-        width=12,
+        width=18,
         link=_TO_NODES,
         colors={0: RED, 1: ORANGE},
         green_if=r".*\(0 down\)$",
@@ -142,7 +147,7 @@ FAILED = (
         "Processes that are down",
         "A storage node counts until it is removed. Another process that has left discovery counts for up to an hour.",
         or_unknown(f"{DOWN} or on (region) 0 * group by (region) (node:trizone:heard)", "{{region}} {{name}}"),
-        width=18,
+        width=12,
         link=_TO_NODES,
         colors={0: GREEN, 1: RED},
         texts={0: "none", 1: "down"},

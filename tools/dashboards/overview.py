@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tools.dashboards.health import AVAILABILITY, FAILED, HEALING, SERVED
+from tools.dashboards.health import AVAILABILITY, FAILED, HEALING, SERVED, after_first_scrapes
 from tools.dashboards.model import Board, Panel, Query, by_process, by_region, located
 
 _ZONE = "{{region}} {{zone}}"
@@ -58,7 +58,7 @@ OVERVIEW = Board(
                 Panel(
                     "Availability over time",
                     "A leader that moves can cause a dip of one scrape, although its pause was shorter.",
-                    (Query(AVAILABILITY, "{{region}}"),),
+                    (Query(after_first_scrapes(AVAILABILITY), "{{region}}"),),
                     unit="percentunit",
                 ),
                 Panel(

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import argparse
 import json
-import textwrap
 import time
 from pathlib import Path
 from typing import Any
@@ -54,7 +53,7 @@ def _draw_tiles(axes: Any, tiles: dict[str, Tile], unit: str) -> None:
     axes.axis("off")
     for left, (name, tile) in enumerate(sorted(tiles.items())):
         axes.axvspan(left, left + 0.99, color=f"tab:{tile.color}", linewidth=0)
-        axes.text(left + 0.5, 0.72, textwrap.shorten(name, 45), color="white", ha="center", parse_math=False)
+        axes.text(left + 0.5, 0.72, name, color="white", ha="center", fontsize=8, parse_math=False)
         axes.text(left + 0.5, 0.15, _formatted(tile.value, unit), color="white", ha="center", fontsize=20)
 
 
