@@ -406,6 +406,7 @@ async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_
 
 
 @pytest.mark.parametrize(("free_bytes", "attempts"), [(RESERVE - 1, [4, 16]), (1 << 30, [12, 36])])
+@pytest.mark.usefixtures("ledger_on_first_use")
 @simulated(partitions=12, snapshot_log_bytes=4 << 10)
 async def test_snapshots_that_do_not_fit_hold_up_others_only_on_a_short_disk(made, free_bytes, attempts):
     victim = await far_behind(made)
