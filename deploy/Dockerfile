@@ -26,6 +26,9 @@ RUN apt-get update \
     && apt-get install --yes --no-install-recommends curl wget netcat-openbsd \
     && rm -rf /var/lib/apt/lists/* \
     && ln -sf bash /bin/sh
+# Python's image has no bytecode for the standard library, and a read-only container cannot keep any: each start and
+# each health check would compile what it imports. The library's tests hold files with errors of syntax.
+RUN python3 -m compileall -q -x '/(tests?|site-packages)/' "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 # The folders exist and are the user's, so that new volumes mounted there are too.
 RUN groupadd --gid 10001 trizone \
     && useradd --uid 10001 --gid trizone --home-dir /data --no-create-home --shell /usr/sbin/nologin trizone \
@@ -48,7 +51,7 @@ ENV PATH=/opt/trizone/bin:$PATH \
     TRIZONE_METRICS_LISTEN=0.0.0.0:9090
 EXPOSE 8000
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 CMD ["python3", "-I", "-S", "/opt/trizone/healthcheck.py"]
+HEALTHCHECK --interval=5s --timeout=3s --start-period=180s --retries=3 CMD ["python3", "-I", "-S", "/opt/trizone/healthcheck.py"]
 ENTRYPOINT ["trizone"]
 
 FROM base AS dynamodb-local
@@ -58,6 +61,12 @@ WORKDIR /home/dynamodblocal
 # ./data makes a new volume there writable. That image lacks it, so Dockerfiles built on it may `RUN mkdir data`.
 ONBUILD RUN rmdir /home/dynamodblocal/data
 CMD ["-jar", "DynamoDBLocal.jar", "-inMemory"]
+
+# For `make drill`, which also runs the console as a service.
+FROM base AS drill
+COPY --chown=10001:10001 deploy/console.py /opt/trizone/console.py
+USER 10001:10001
+WORKDIR /data
 
 FROM base
 USER 10001:10001
