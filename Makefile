@@ -1,7 +1,7 @@
 # A menu. What a line does stands in tools/, so that it can be read, tested and run without make.
 # ARGS goes to the command behind the target:  make up ARGS="--port 9000 --nodes-per-zone 2"   make unit ARGS="-k number"
 .DEFAULT_GOAL := help
-.PHONY: help up test test-extended test-full soak lint types unit property integration conformance fuzz parity test-clients test-compose simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated docs clean
+.PHONY: help up drill drill-stop test test-extended test-full soak lint types unit property integration conformance fuzz parity test-clients test-compose simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated docs clean
 
 INSTALLED_FROM := pyproject.toml constraints.txt trizone/dynamo/_item_scan.c
 READY_TO_RUN := .venv/.ready-to-run
@@ -14,6 +14,12 @@ help:                              ## this list
 
 up: $(READY_FOR_UP)                ## start a cluster on this machine and stay in the foreground
 	@.venv/bin/trizone up $(ARGS)
+
+drill: $(READY_FOR_CONSOLE)        ## kill nodes under load, with dashboards and a verdict; ARGS=--two-regions
+	@.venv/bin/python -u -m tools.drill $(ARGS)
+
+drill-stop: $(READY_TO_RUN)        ## remove the cluster and the dashboards that make drill leaves running
+	@.venv/bin/python -u -m tools.drill --stop $(ARGS)
 
 test: $(READY_TO_DEVELOP)          ## the quick verdict: every feature, a node kill and every release's interface
 	tools/test standard $(ARGS)

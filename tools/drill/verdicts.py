@@ -1,0 +1,40 @@
+"""The checks that the drill adds to the workload's. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import TypeAlias
+
+from trizone.client.status_model import PartitionStatus
+from trizone.scenario.checks import ScenarioCheck
+
+Authors: TypeAlias = Mapping[str, Mapping[str, str]]
+"""For each region, its items' keys and the regions that wrote them."""
+
+
+def rebuild_check(node: str, log: str, partition: PartitionStatus) -> ScenarioCheck:
+    """Whether the node has logged a snapshot of the partition, and reports that it has applied entries after it."""
+    name, expected = "rebuild", "snapshot and log refill a disk"
+    positions = re.findall(rf"partition {partition.partition} is at position (\d+) by a snapshot", log)
+    if not positions:
+        return ScenarioCheck(name, False, expected, f"{node} installed no snapshot")
+    snapshot = int(positions[-1])
+    applied = next((each.applied or 0 for each in partition.replicas if each.node == node), 0)
+    return ScenarioCheck(name, applied > snapshot, expected, f"snapshot at entry {snapshot:,}, log to {applied:,}")
+
+
+def last_writer_check(winners: Mapping[str, str], apart: Authors, joined: Authors) -> ScenarioCheck:
+    """Whether all regions hold exactly the last writes. It proves nothing if writes have crossed the cut."""
+    name, expected = "last_writer", "the last writer wins"
+    proofs = tuple(
+        f"{region} has {key} from {items.get(key, 'nobody')} instead of {winners.get(key, 'nobody')}"
+        for region, items in joined.items()
+        for key in sorted({*winners, *items})
+        if items.get(key) != winners.get(key)
+    )
+    if proofs:
+        return ScenarioCheck(name, False, expected, proofs[0], proofs)
+    if any(set(items.values()) != {region} for region, items in apart.items()):
+        return ScenarioCheck(name, None, expected, "the regions were not cut apart")
+    return ScenarioCheck(name, True, expected, "both regions hold the later puts and deletes")
