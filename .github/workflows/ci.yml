@@ -36,3 +36,59 @@ jobs:
       - uses: actions/checkout@v4
         with: { persist-credentials: false }
       - run: make integration ARGS="-k test_packaging"
+
+  # The tests use stand-ins for the base images, and have no Grafana.
+  compose:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    defaults:
+      run: { shell: bash } # with pipefail
+    env: { COMPOSE_FILE: deploy/compose.yaml, COMPOSE_PROFILES: dashboards }
+    steps:
+      - uses: actions/checkout@v4
+        with: { persist-credentials: false }
+      - run: tools/install develop
+      - name: The ordinary project serves, and Grafana refuses its default password
+        run: |
+          docker compose up --build --wait
+          docker compose exec -T router trizone status --config /cluster/cluster.toml
+          for address in 8000/ 9090/-/ready 9093/-/ready 3000/api/health; do
+            curl --fail --silent --show-error --retry 30 --retry-delay 2 --retry-all-errors "http://127.0.0.1:$address"
+          done
+          status=$(curl --silent --output /dev/null --write-out '%{http_code}' --user admin:admin http://127.0.0.1:3000/api/admin/settings)
+          [[ $status == 40[13] ]]
+      - name: The drill passes beside it
+        run: make drill ARGS=--two-regions | tee drill.log
+      - name: Grafana draws the drill's overview
+        run: |
+          url=$(grep --max-count=1 --only-matching 'http://.*/d/trizone-overview.*' drill.log)
+          .venv/bin/python tools/grafana_picture.py "$url" data-drill/overview.png
+      - if: failure()
+        run: |
+          docker compose logs --tail 50
+          docker compose --file data-drill/drill-compose.yaml logs --tail 50
+      - if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@v4
+        with:
+          name: drill
+          path: |
+            data-drill/drill-report.*
+            data-drill/overview.png
+      - run: make drill-stop
+
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 20
+    env: { PYTHON: python3.13 }
+    steps:
+      - uses: actions/checkout@v4
+        with: { persist-credentials: false }
+      - uses: actions/setup-python@v5
+        with: { python-version: "3.13" }
+      - run: make up ARGS=--detach
+      - run: .venv/bin/trizone status
+      - run: .venv/bin/trizone stop
+      - run: make drill ARGS=--local
+      - if: failure()
+        run: tail -n 50 data/logs/*.log data-drill/drill-cluster/*/logs/*.log
+      - run: make drill-stop
