@@ -48,6 +48,7 @@ def test_a_stream_of_catalog_changes_holds_up_no_plan(event):
     assert not Busy(1, ScalePlan(nodes=9, partitions_per_node=3, events=("cold start", "idle", event))).run().violations
 
 
+@pytest.mark.usefixtures("ledger_on_first_use")
 def test_a_node_links_only_to_its_peers_and_starts_with_its_own_catalog():
     linked, connect = Counter(), Peers._connect
 

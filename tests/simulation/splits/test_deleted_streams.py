@@ -34,6 +34,7 @@ async def versions_in(table, arn, region=EAST):
     return found
 
 
+@pytest.mark.usefixtures("ledger_on_first_use")
 def test_a_split_table_keeps_its_stream_over_restarts_until_a_disk_is_full():
     async def story(table):
         regions, cluster = table.regions, table.regions.clusters[EAST]

@@ -78,6 +78,7 @@ def progress_rows(table):
     return max(hosted.partition.applied.items for hosted in replicas(table, id_))
 
 
+@pytest.mark.usefixtures("ledger_on_first_use")
 def test_changes_arrive_in_order_through_splits_rollovers_and_crashes(kinesis):
     async def story(table):
         regions, cluster = table.regions, table.regions.clusters[EAST]

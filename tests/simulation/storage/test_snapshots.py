@@ -215,6 +215,7 @@ def test_a_repair_does_not_wait_for_a_leader_that_cannot_take_a_snapshot(monkeyp
     run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
 
 
+@pytest.mark.usefixtures("ledger_on_first_use")
 def test_a_fetch_that_gets_nothing_makes_way_for_other_partitions(monkeypatch):
     monkeypatch.setattr("trizone.storagenode.snapshots.installer.FETCHES_MAX", 1)
 
@@ -398,6 +399,7 @@ def test_while_a_state_is_made_of_the_log_because_its_snapshot_is_damaged_the_lo
     run(15, story, log_keep_seconds=KEPT_SECONDS, expected_errors=("is of no use",))
 
 
+@pytest.mark.usefixtures("ledger_on_first_use")
 def test_the_log_stays_within_its_bound_though_idle_partitions_pin_it() -> None:
     bound = 2 << 20
 
