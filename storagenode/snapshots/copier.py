@@ -20,6 +20,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.runtime.tasks import read_ahead
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
+from trizone.storagenode.replicas.health import WHOLE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
@@ -348,15 +349,13 @@ def _is_excused(hosted: HostedReplica, message: str, error: Exception) -> bool:
 
 def has_state(hosted: HostedReplica) -> bool:
     """Return whether the replica has a state to take a snapshot of: one that no fetch or repair is about to replace."""
-    replica = hosted.replica
-    if hosted.health.is_damaged and hosted.health.has_intact_rows:
+    replica, health = hosted.replica, hosted.health
+    if health.faults and health.has_intact_rows:
         # It may be the only state left. The repair's download is newer, so it cannot get the same files.
-        return (
-            not hosted.dropped and replica.first_position - 1 <= hosted.store.applied().position < hosted.health.covers
-        )
+        return not hosted.dropped and replica.first_position - 1 <= hosted.store.applied().position < health.covers
     is_fetching = hosted.store_state.is_fetching or replica.wanted_snapshot is not None
     is_missing = hosted.dropped or replica.log_only or replica.lacks_state
-    return not (is_missing or is_fetching) and hosted.health.may_take_snapshots
+    return not (is_missing or is_fetching) and (health is WHOLE or health.may_take_snapshots)
 
 
 @contextlib.contextmanager

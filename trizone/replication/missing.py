@@ -34,6 +34,8 @@ class SnapshotNeed:
         """
         if message.lowest and not accepted:
             self.wanted = max(message.previous_position, self.wanted or 0)
+        elif self.wanted is None:
+            return None
         else:
             self.stop_catching_up()
         return None if self.wanted is None else Install(message.sender, self.wanted)
