@@ -23,13 +23,15 @@ from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, SAMPLE_INTERVAL_S, LoadDetector, Pace
 from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
 from trizone.cluster.wire import replication_pb2
+from trizone.replication.messages import FIRST_OF_EPOCH, Append, Entry
+from trizone.storagenode.replicas.health import Damage, Found
 from trizone.storagenode.snapshots.copier import has_state
 from trizone.storagenode.snapshots.installer import CALL_TIMEOUT_S, FetchOutcome, _Fetch
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder, SnapshotReader, SnapshotWriter
-from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
+from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest, encode_manifest
 
-SOURCE_NODE, NODE = 1, 2
+SOURCE_NODE, NODE, THIRD_NODE = 1, 2, 3
 LEADER = replica_id(SOURCE_NODE)
 REPLICA = replica_id(NODE)
 FOLDER = f"{DATA}/snapshots"
@@ -73,7 +75,8 @@ class Wire(SilentTransport):
     async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
         """One request and its answer."""
         assert (address, method, timeout > 0) == (f"n{SOURCE_NODE}:1", METHOD, True)
-        reply = Reply.FromString(await asyncio.wait_for(self.source.source.serve(message), timeout))
+        async with asyncio.timeout(timeout):  # Python 3.11's `wait_for` can swallow a cancellation
+            reply = Reply.FromString(await self.source.source.serve(message))
         self.replies.append(reply)
         return self.fault(len(self.replies), reply).SerializeToString()
 
@@ -512,3 +515,62 @@ def test_a_download_syncs_often_only_while_its_source_has_clients(is_source_busy
 
     run(story)
     assert set(asked) == {sync_bytes}
+
+
+async def ask(side, **fields):
+    to_node = side.node.identity.node
+    request = Request(cluster_id=CLUSTER, from_node=THIRD_NODE, to_node=to_node, partition=PARTITION, **fields)
+    await side.source.serve(request.SerializeToString())
+
+
+def lose_leader(side):
+    side.hosted.perform(side.hosted.replica.elections.leader_gone(1, side.node.clock.boottime()))
+
+
+@pytest.mark.parametrize("store", ["intact", "lost", "damaged"])
+def test_a_rejected_snapshot_goes_only_if_the_store_can_supply_another(store):
+    async def story(transfer):
+        side = transfer.source
+        snapshot = side.put(12, b"no rows")
+        if store == "lost":
+            side.hosted.lose_state()
+        elif store == "damaged":
+            side.hosted.change_health(Found(Damage.STORE, "a bit flipped"))
+        await ask(side, manifest=encode_manifest(snapshot.manifest), damaged=True)
+        await side.node.run_for(1)
+        assert side.folder.all(PARTITION, LEADER) == ([] if store == "intact" else [snapshot])
+
+    run(story)
+
+
+def test_another_peers_request_does_not_interrupt_a_download():
+    async def story(transfer):
+        side = transfer.target
+        transfer.source.put(12)
+        lose_leader(side)
+        side.hosted.lose_state()
+        await side.node.run_for(10)
+        side.hosted.events.install(side.hosted, LEADER)
+        await side.node.run_for(1)
+        assert 0 < len(transfer.chunks) < 6
+        await ask(side)
+        await side.node.run_for(3)
+        assert transfer.chunks == [0, 1, 2, 3, 4, 5]
+
+    run(story)
+
+
+def test_a_deposed_leader_cannot_contradict_a_commit_that_a_peer_has_named():
+    """Figure 8 of the Raft paper: an entry of epoch 1 commits in epoch 3, and the leader of epoch 2 had another."""
+
+    async def story(transfer):
+        side, replica = transfer.target, transfer.target.hosted.replica
+        side.hosted.step(Append(LEADER, REPLICA, 1, 0, 0, (Entry(1, 1, b"", FIRST_OF_EPOCH),), 0))
+        lose_leader(side)
+        await side.node.run_for(10)
+        await ask(side, position=1, commit=1, commit_epoch=1, epoch=3)
+        assert replica.commit == 1
+        side.hosted.step(Append(replica_id(THIRD_NODE), REPLICA, 2, 0, 0, (Entry(2, 1, b"", FIRST_OF_EPOCH),), 0))
+        assert not replica.is_contradicted
+
+    run(story)
