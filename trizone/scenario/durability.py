@@ -1,7 +1,7 @@
 """Compares the items at the end of a run with the writes that the client saw acknowledged.
 
-Each item's writes are replayed from an empty table. A write without a reply may or may not have been applied, so the
-replay yields a set of possible results.
+Each item's writes are replayed from its value at the start. A write without a reply may or may not have been applied,
+so the replay yields a set of possible results.
 """
 
 from __future__ import annotations
@@ -31,24 +31,38 @@ _ABSENT = b""
 _KINDS = ("Put", "Update", "Delete")
 
 
+class TableStart(NamedTuple):
+    """Items that a table held before the program's first write. If `is_whole`, it held no others."""
+
+    items: Sequence[Item]
+    is_whole: bool
+
+
+EMPTY_START, UNKNOWN_START = TableStart((), is_whole=True), TableStart((), is_whole=False)
+
+
 class TableContent(NamedTuple):
-    """A table's written items at the end of the run. `began_empty` is false if it is older than the run."""
+    """A table's written items at the end of the run."""
 
     key_names: list[str]
     items: list[Item]
-    began_empty: bool = True
+    start: TableStart = EMPTY_START
 
     def key_of(self, item: Item) -> bytes:
         """An item's key, in canonical form."""
         return dump(canonical_item({name: item[name] for name in self.key_names}))
+
+    def by_key(self, items: Sequence[Item]) -> dict[bytes, bytes]:
+        """These items and their keys, in canonical form."""
+        return {self.key_of(item): dump(canonical_item(item)) for item in items}
 
 
 @dataclass
 class ItemAudit:
     """`lost` and `repeated` name items. `unchecked` counts the writes whose result cannot be derived.
 
-    `unknown_start` counts the items that may be older than the run, and were only updated. `proofs` has the last writes
-    of the first wrong items.
+    `unknown_start` counts the items that were only updated, from a value that was not read. `proofs` has the last
+    writes of the first wrong items.
     """
 
     checked: int = 0
@@ -87,13 +101,14 @@ def audit(calls: Sequence[Sequence[CallAttempt]], tables: Mapping[str, TableCont
             continue
         with suppress(KeyError, ApiError):  # an invalid write whose error the client never saw
             by_item[name, tables[name].key_of(write.request.get("Item") or write.request["Key"])].append(write)
-    stored = {
-        (name, table.key_of(item)): dump(canonical_item(item)) for name, table in tables.items() for item in table.items
-    }
+    stored = {name: table.by_key(table.items) for name, table in tables.items()}
+    starts = {name: table.by_key(() if name in deleted else table.start.items) for name, table in tables.items()}
     for (name, key), writes in by_item.items():
         writes.sort(key=lambda each: each.attempt.began)
-        if tables[name].began_empty or any(each.kind != "Update" and not each.attempt.failed for each in writes):
-            _judge(result, f"{name} {key.decode()}", writes, stored.get((name, key), _ABSENT), began)
+        is_start_known = tables[name].start.is_whole or key in starts[name]
+        if is_start_known or any(each.kind != "Update" and not each.attempt.failed for each in writes):
+            start, end = starts[name].get(key, _ABSENT), stored[name].get(key, _ABSENT)
+            _judge(result, f"{name} {key.decode()}", writes, start=start, stored=end, began=began)
         elif any(not each.attempt.failed for each in writes):
             result.unknown_start += 1
     return result
@@ -125,15 +140,19 @@ def _writes(calls: Sequence[Sequence[CallAttempt]]) -> Iterator[_ItemWrite]:
                     yield from (_ItemWrite(attempt, kind, action[kind], retried) for kind in _KINDS if action.get(kind))
 
 
-def _judge(result: ItemAudit, name: str, writes: list[_ItemWrite], stored: bytes, began: float) -> None:
-    if stored not in (_results([write for write in writes if not write.retried]) or ()):
-        possible = _results(writes)
+def _judge(result: ItemAudit, name: str, writes: list[_ItemWrite], *, start: bytes, stored: bytes, began: float) -> None:
+    if stored not in (_results([write for write in writes if not write.retried], start) or ()):
+        possible = _results(writes, start)
         if possible is None or not _order_is_known(writes):
             result.unchecked += len(writes)
             return
         (result.repeated if stored in possible else result.lost).append(name)
         if len(result.proofs) < PROOFS_MAX:
-            result.proofs[name] = [*_shown(writes, began), f"at the end: {stored.decode()[:SHOWN_MAX] or 'no item'}"]
+            result.proofs[name] = [
+                *([f"at the start: {start.decode()[:SHOWN_MAX]}"] if start else []),
+                *_shown(writes, began),
+                f"at the end: {stored.decode()[:SHOWN_MAX] or 'no item'}",
+            ]
     result.checked += 1
 
 
@@ -155,13 +174,13 @@ def _order_is_known(writes: list[_ItemWrite]) -> bool:
     )
 
 
-def _results(writes: list[_ItemWrite]) -> set[bytes] | None:
+def _results(writes: list[_ItemWrite], start: bytes) -> set[bytes] | None:
     """What the item can be after these writes; None if there are too many possibilities."""
     if all(write.kind != "Update" for write in writes):
         last = max((write.attempt.began for write in writes if write.attempt.outcome == "done"), default=None)
         final = [each for each in writes if last is None or each.attempt.failed or each.attempt.ended >= last]
-        return {_after(write, _ABSENT) for write in final} | ({_ABSENT} if last is None else set())
-    results = {_ABSENT}
+        return {_after(write, _ABSENT) for write in final} | ({start} if last is None else set())
+    results = {start}
     for write in writes:
         results = {_after(write, each) for each in results} | (results if write.attempt.failed else set())
         if len(results) > RESULTS_MAX:

@@ -27,9 +27,15 @@ class FaultLease:
     def __enter__(self) -> Self:
         self._router.faults("GET")  # its refusals say how to allow faults, or to sign as an admin
         try:
+            self.living()
+        except RefusedError:
+            raise CommandError(
+                "This cluster is too old to end the faults of a killed run; upgrade it to 0.5.0, or omit --endpoint."
+            ) from None
+        try:
             self.renew()
         except RefusedError as error:
-            raise CommandError(f"The cluster grants no lease, which needs version 0.5.0. It says: {error}") from None
+            raise CommandError(f"Auto-admin grants no lease, which needs version 0.5.0. It says: {error}") from None
         self._renewing = RepeatingThread(self._try_to_renew, RENEWAL_INTERVAL_S)
         return self
 

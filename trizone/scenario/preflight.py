@@ -12,7 +12,7 @@ from trizone.cluster.faults.model import CHECK_PATH, STOP_KINDS, Fault
 from trizone.errors import CommandError, RefusedError
 from trizone.scenario.definition import Scenario
 from trizone.scenario.experiment import Experiment
-from trizone.scenario.targets import STRIKES, for_tables, in_one_zone, is_for_workload
+from trizone.scenario.targets import STRIKES, for_tables, in_one_zone, is_for_all_tables, is_for_workload
 
 
 def check_deployment(scenario: Scenario, experiment: Experiment) -> None:
@@ -20,7 +20,7 @@ def check_deployment(scenario: Scenario, experiment: Experiment) -> None:
     status = experiment.status
     _check_strikes_end(scenario, status)
     for other in experiment.router.faults("GET"):
-        if other.fault.kind in (*STRIKES, "lose-region"):
+        if other.fault.kind in (*STRIKES, "lose-region") or is_for_all_tables(other.fault):
             raise CommandError(f"The cluster is degraded by fault {other.id}, {other.fault}. See trizone fault list.")
     for _, fault in scenario.timeline:
         if fault.kind == "wrong-clock" and status.clocks:

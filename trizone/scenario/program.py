@@ -13,18 +13,18 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from trizone.client.dynamo_client import UNSIGNED
 from trizone.client.router_client import RouterClient
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.values import Item, load
 from trizone.errors import CommandError, explaining_os_errors
 from trizone.launcher.supervisor import how_it_ended
 from trizone.local.aws_environment import dummy_environment
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.scenario.chronicle import Chronicle
 from trizone.scenario.definition import Scenario
-from trizone.scenario.durability import ItemAudit, TableContent, audit, written_items
+from trizone.scenario.durability import ItemAudit, audit
 from trizone.scenario.experiment import Experiment
 from trizone.scenario.history import CallAttempt, SeenRequest, calls_of, seen
 from trizone.scenario.preflight import check_faults
 from trizone.scenario.proxy import RecordingProxy
+from trizone.scenario.table_reading import read_results, read_starts
 from trizone.scenario.timeline import FaultTimeline
 from trizone.scenario.verdicts import ScenarioRun, checks_of
 
@@ -33,7 +33,6 @@ FIRST_REQUEST_S = 120.0
 GRACE_S = 5.0
 """After the timeline, the time for open calls to finish, and then for the program to exit."""
 RECORDED_BYTES_MAX = 128 << 20
-BATCH_KEYS_MAX = 100
 _KEPT = ("AWS_MAX_ATTEMPTS", "AWS_RETRY_MODE")
 
 
@@ -50,6 +49,7 @@ def run_program(
     router, chronicle, gate = experiment.router, experiment.chronicle, _RequestGate()
     timeline = FaultTimeline(scenario, experiment, lambda: sorted(gate.tables), is_shared=is_shared)
     variables = _credentials_for(router) if is_shared else {}
+    audits = scenario.expect.nothing_lost or scenario.expect.nothing_applied_twice
     with ExitStack() as stack:
         with explaining_os_errors(f"Port {port} cannot be used"):
             proxy = stack.enter_context(RecordingProxy(str(router.endpoint), port, gate.before_request))
@@ -68,6 +68,7 @@ def run_program(
             gate.await_first_request(program, proxy.endpoint)
             if is_shared:
                 check_faults(scenario, experiment, sorted(gate.tables), more_may_come=True)
+            starts = read_starts(router, sorted(gate.tables)) if is_shared and audits else {}
             experiment.begin(lambda: f"Requests: {len(proxy.requests)}.")
             timeline.follow(goes_on)
             _await_open_calls(program, proxy, timeline.ended)
@@ -75,8 +76,7 @@ def run_program(
         if is_shared:
             experiment.check_recovery()
         experiment.end()
-        audits = scenario.expect.nothing_lost or scenario.expect.nothing_applied_twice
-        tables = dict(_tables(router, calls_of(proxy.history()), is_shared=is_shared)) if audits else {}
+        tables = dict(read_results(router, calls_of(proxy.history()), starts, is_shared=is_shared)) if audits else {}
         requests = proxy.history()  # after the reads, so that it has every write that they saw
     calls = calls_of(requests)
     items = audit(calls, tables, chronicle.began) if audits else ItemAudit()
@@ -172,41 +172,3 @@ def running_program(
             with suppress(ProcessLookupError, PermissionError, subprocess.TimeoutExpired):  # macOS refuses zombies
                 os.killpg(program.pid, number)
                 program.wait(GRACE_S)
-
-
-def _tables(
-    router: RouterClient, calls: list[list[CallAttempt]], *, is_shared: bool
-) -> Iterator[tuple[str, TableContent]]:
-    """The items that the program wrote, in the tables without a time to live. It reads no others."""
-    creations = (call[-1] for call in calls if call[-1].operation == "CreateTable" and call[-1].outcome == "done")
-    created = {name for each in creations for name in each.changed_tables}
-    for name, written in written_items(calls).items():
-        try:
-            expiry = router.call("DescribeTimeToLive", TableName=name)["TimeToLiveDescription"]
-            if expiry["TimeToLiveStatus"] == "DISABLED":
-                schema = router.call("DescribeTable", TableName=name)["Table"]["KeySchema"]
-                table = TableContent([each["AttributeName"] for each in schema], [], name in created or not is_shared)
-                table.items.extend(_read(router, name, _keys_of(table, written)))
-                yield name, table
-        except ApiError as error:
-            if error.type != "ResourceNotFoundException":  # the table is being created or deleted
-                raise CommandError(
-                    f"The items cannot be checked: reading {name} failed with {error.type}.", code=1
-                ) from None
-
-
-def _keys_of(table: TableContent, written: list[Item]) -> list[Item]:
-    keys = set()
-    for item in written:
-        with suppress(KeyError, ApiError):  # an invalid write whose error the client never saw
-            keys.add(table.key_of(item))
-    return [load(key) for key in keys]
-
-
-def _read(router: RouterClient, table: str, keys: list[Item]) -> Iterator[Item]:
-    for start in range(0, len(keys), BATCH_KEYS_MAX):
-        left = {table: {"Keys": keys[start : start + BATCH_KEYS_MAX], "ConsistentRead": True}}
-        while left:
-            response = router.call("BatchGetItem", RequestItems=left)
-            yield from response["Responses"].get(table, ())
-            left = response.get("UnprocessedKeys", {})

@@ -14,10 +14,14 @@ STRIKES = frozenset({*STOP_KINDS, "restart", "cut-zone", "disk-full"})
 """The kinds that take replicas out of service."""
 
 
+def is_for_all_tables(fault: Fault) -> bool:
+    """Whether the fault could be limited to a table, and is not."""
+    return fault.table is None and "table" in KINDS[fault.kind].options and fault.kind not in STOP_KINDS
+
+
 def is_for_workload(fault: Fault, *, is_shared: bool) -> bool:
     """Whether the fault applies to the workload's tables. On a shared cluster, none applies to all tables."""
-    is_for_all = fault.table is None and "table" in KINDS[fault.kind].options and fault.kind not in STOP_KINDS
-    return fault.table == WORKLOAD or (is_shared and is_for_all)
+    return fault.table == WORKLOAD or (is_shared and is_for_all_tables(fault))
 
 
 def for_tables(fault: Fault, tables: Sequence[str], status: Status) -> list[Fault]:

@@ -72,6 +72,7 @@ def _item_check(name: str, expected: str, wrong: list[str], items: ItemAudit) ->
         observed += f"; {counted(items.unchecked, 'write')} could not be checked"
     if items.unknown_start:
         observed += f"; {counted(items.unknown_start, 'updated item')} may be older than the run"
+        observed += ", so let the program put each first, or create a new table"
     passed = items.checked > 0 and not wrong
     proofs = tuple("\n".join([each, *items.proofs[each]]) for each in wrong if each in items.proofs)
     return ScenarioCheck(name, None if items.unknown_start and not wrong else passed, expected, observed, proofs)

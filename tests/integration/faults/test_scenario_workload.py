@@ -2,21 +2,24 @@
 
 import asyncio
 import json
+import re
 import signal
 
 import pytest
 
 from tests.integration.faults.programs import KEYS, definition, put
+from tests.integration.faults.test_scenarios import PROGRAM, SCENARIO
 from tests.support.launching import called
 from trizone.client.target import parse_endpoint
 from trizone.dynamo.expressions import update
 from trizone.dynamo.indexes import IndexProjection
 from trizone.router.apis.dynamodb import get_item, put_item, transact_write_items
+from trizone.router.faults import api as faults_api
 from trizone.router.plan import Immediate, Work
-from trizone.scenario import experiment
+from trizone.scenario import experiment, table_reading
 from trizone.scenario.definition import shipped
 from trizone.scenario.timeline import FaultTimeline
-from trizone.scenario.workload import driver
+from trizone.scenario.workload import driver, tables
 
 pytestmark = pytest.mark.extended
 
@@ -29,9 +32,10 @@ def run(trizone_cluster, tmp_path, monkeypatch):
     monkeypatch.setattr(signal, "signal", lambda *_: None)
     monkeypatch.chdir(tmp_path)
 
-    def run(text):
+    def run(text, *program):
         (tmp_path / "mine.toml").write_text(text)
-        result = called("scenario", "run", "mine.toml", "--endpoint", trizone_cluster.endpoint, "--json", "json")
+        options = ("--endpoint", trizone_cluster.endpoint, "--json", "json")
+        result = called("scenario", "run", "mine.toml", *options, *program)
         if result.returncode != 2:
             result.report = json.loads((tmp_path / "json").read_text())
             result.unmet = {each["name"]: each for each in result.report["checks"] if not each["passed"]}
@@ -81,7 +85,7 @@ def strong_reads(monkeypatch):
 
 def transactions(monkeypatch):
     """The coordinator forgets the first action."""
-    wrap(monkeypatch, transact_write_items, "_members", lambda original, actions, tables: original(actions[1:], tables))
+    wrap(monkeypatch, transact_write_items, "_members", lambda original, actions, known: original(actions[1:], known))
 
 
 def indexes(monkeypatch):
@@ -181,6 +185,49 @@ def test_a_degraded_cluster_is_refused(run, faults, monkeypatch):
     monkeypatch.setattr(experiment, "SETTLING_TIMEOUT_S", 0)
     with faults.kill("us-east-1c-1"):
         assert "degraded: us-east-1c-1 does not answer" in run("seconds = 1").stderr
+
+
+def test_another_fault_for_all_tables_is_not_blamed_on_the_product(run, faults):
+    with faults.stale_index(lag=600):
+        result = run("seconds = 1")
+    assert (result.returncode, "degraded by fault" in result.stderr) == (2, True)
+
+
+def test_a_router_without_the_routes_of_leases_is_refused(run, client, monkeypatch):
+    monkeypatch.setattr(faults_api, "LEASES_PATH", "none")
+    monkeypatch.setattr(faults_api, "_LEASE_TARGET", re.compile(b"none"))
+    result = run("seconds = 1")
+    assert (result.returncode, "upgrade it to 0.5.0" in result.stderr, workload_tables(client)) == (2, True, [])
+
+
+def test_a_table_that_the_cluster_refuses_is_no_verdict(run, monkeypatch):
+    monkeypatch.setattr(tables, "INDEX", "?")
+    result = run("seconds = 1")
+    assert (result.returncode, "indexName" in result.stderr) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("options", "bytes_max", "unmet"),
+    [
+        ((), 1_000, {}),
+        (("--naive",), 1_000, {"doubled_writes": "failed"}),
+        ((), 1, {"lost_writes": "undecided", "doubled_writes": "undecided"}),
+    ],
+)
+def test_a_program_is_judged_on_the_table_of_its_last_run(run, client, monkeypatch, options, bytes_max, unmet):
+    monkeypatch.setattr(table_reading, "START_BYTES_MAX", bytes_max)
+    client.create_table(
+        TableName="orders",
+        BillingMode="PAY_PER_REQUEST",
+        KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
+    )
+    try:
+        client.put_item(TableName="orders", Item={"id": {"S": "count"}, "orders": {"N": "500"}})
+        result = run(SCENARIO, "--", *PROGRAM, *options)
+    finally:
+        client.delete_table(TableName="orders")
+    assert {name: each["result"] for name, each in result.unmet.items()} == unmet, result
 
 
 def test_only_the_tagged_tables_of_an_ended_run_are_leftovers(run, client, trizone_cluster):

@@ -10,7 +10,7 @@ from trizone.cluster.faults.model import Fault
 from trizone.errors import CommandError
 from trizone.scenario.chronicle import FaultSpan
 from trizone.scenario.definition import Expectations, Scenario, TimedFault, read_scenario, shipped
-from trizone.scenario.durability import TableContent, audit
+from trizone.scenario.durability import EMPTY_START, UNKNOWN_START, TableContent, TableStart, audit
 from trizone.scenario.history import calls_of, seen
 from trizone.scenario.verdicts import ScenarioRun, checks_of
 
@@ -45,8 +45,8 @@ def calls(steps, seconds=0.5):
     )
 
 
-def verdict(history, stored):
-    found = audit(history, {"t": TableContent(["id"], [] if stored is None else [item(stored)])})
+def verdict(history, stored, start=EMPTY_START):
+    found = audit(history, {"t": TableContent(["id"], [] if stored is None else [item(stored)], start)})
     return "lost" if found.lost else "twice" if found.repeated else "fine" if found.checked else "unchecked"
 
 
@@ -132,10 +132,28 @@ def test_the_shipped_and_documented_scenarios_are_valid(tmp_path):
     ("steps", "result"), [([(ADD, OK)], "undecided"), ([(put(6), OK), (ADD, OK)], "passed"), ([(put(1), OK)], "failed")]
 )
 def test_an_item_that_may_be_older_than_the_run_is_judged_only_after_a_put(steps, result):
-    items = audit(calls(steps), {"t": TableContent(["id"], [item(7)], began_empty=False)})
+    items = audit(calls(steps), {"t": TableContent(["id"], [item(7)], UNKNOWN_START)})
     scenario = Scenario("", "", 10, {}, [], Expectations(nothing_lost=True))
     *_, check = checks_of(ScenarioRun(scenario, 0, 10, 0, [], [], [], items))
     assert (check.result, any("0.500000 Put" in each for each in check.proofs)) == (result, result == "failed")
+
+
+@pytest.mark.parametrize("is_whole", [True, False])
+@pytest.mark.parametrize(
+    ("steps", "verdicts"),
+    [
+        ([(ADD, LOST), (ADD, OK)], {1: "lost", 5: "lost", 6: "fine", 7: "twice"}),
+        ([(put(1), LOST)], {5: "fine", 1: "fine", None: "lost"}),
+    ],
+)
+def test_an_older_item_is_judged_from_its_value_at_the_start(steps, verdicts, is_whole):
+    start = TableStart([item(5)], is_whole)
+    assert {stored: verdict(calls(steps), stored, start) for stored in verdicts} == verdicts
+
+
+def test_a_deleted_table_has_lost_its_values_at_the_start():
+    history = calls([(("DeleteTable", {"TableName": "t"}), OK), (ADD, OK)])
+    assert verdict(history, 1, TableStart([item(5)], is_whole=True)) == "fine"
 
 
 def test_only_created_and_written_tables_count_as_the_programs():

@@ -1,0 +1,77 @@
+"""Reads a program's tables before and after its timeline. In between, a read would use up the program's faults."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing, suppress
+
+from trizone.client.dynamo_client import DynamoClient
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.values import Item, dump, load
+from trizone.errors import CommandError
+from trizone.scenario.durability import EMPTY_START, UNKNOWN_START, TableContent, TableStart, written_items
+from trizone.scenario.history import CallAttempt
+
+START_BYTES_MAX = 1 << 20
+"""The scan holds up the program's first request, and uses the table's read capacity."""
+START_PAGE_ITEMS = 1_000
+BATCH_KEYS_MAX = 100
+
+
+def read_starts(router: DynamoClient, names: Iterable[str]) -> dict[str, TableStart]:
+    """Scan the beginning of each table, without waiting for one that is throttled."""
+    with closing(DynamoClient(router.endpoint, router.variables, interactive=True)) as reader:
+        return {name: _start_of(reader, name) for name in names}
+
+
+def _start_of(reader: DynamoClient, name: str) -> TableStart:
+    items: list[Item] = []
+    size = 0
+    try:
+        for item in reader.listed("Scan", "Items", "Key", TableName=name, ConsistentRead=True, Limit=START_PAGE_ITEMS):
+            size += len(dump(item))
+            if size > START_BYTES_MAX:
+                return TableStart(items, is_whole=False)
+            items.append(item)
+    except ApiError:
+        return TableStart(items, is_whole=False)
+    return TableStart(items, is_whole=True)
+
+
+def read_results(
+    router: DynamoClient, calls: list[list[CallAttempt]], starts: Mapping[str, TableStart], *, is_shared: bool
+) -> Iterator[tuple[str, TableContent]]:
+    """The items that the program wrote, in the tables without a time to live. It reads no others."""
+    creations = (call[-1] for call in calls if call[-1].operation == "CreateTable" and call[-1].outcome == "done")
+    created = {name for each in creations for name in each.changed_tables}
+    for name, written in written_items(calls).items():
+        try:
+            expiry = router.call("DescribeTimeToLive", TableName=name)["TimeToLiveDescription"]
+            if expiry["TimeToLiveStatus"] == "DISABLED":
+                schema = router.call("DescribeTable", TableName=name)["Table"]["KeySchema"]
+                start = starts.get(name, UNKNOWN_START) if is_shared and name not in created else EMPTY_START
+                table = TableContent([each["AttributeName"] for each in schema], [], start)
+                table.items.extend(_read(router, name, _keys_of(table, written)))
+                yield name, table
+        except ApiError as error:
+            if error.type != "ResourceNotFoundException":  # the table is being created or deleted
+                raise CommandError(
+                    f"The items cannot be checked: reading {name} failed with {error.type}.", code=1
+                ) from None
+
+
+def _keys_of(table: TableContent, written: list[Item]) -> list[Item]:
+    keys = set()
+    for item in written:
+        with suppress(KeyError, ApiError):  # an invalid write whose error the client never saw
+            keys.add(table.key_of(item))
+    return [load(key) for key in keys]
+
+
+def _read(router: DynamoClient, table: str, keys: list[Item]) -> Iterator[Item]:
+    for start in range(0, len(keys), BATCH_KEYS_MAX):
+        left = {table: {"Keys": keys[start : start + BATCH_KEYS_MAX], "ConsistentRead": True}}
+        while left:
+            response = router.call("BatchGetItem", RequestItems=left)
+            yield from response["Responses"].get(table, ())
+            left = response.get("UnprocessedKeys", {})
