@@ -47,21 +47,28 @@ def discover(folder: Path, targets: dict[str, list[str]]) -> None:
 @contextmanager
 def scraping(folder: Path, targets: dict[str, list[str]]) -> Iterator[str]:
     """Prometheus's address, while it scrapes these targets and evaluates the rules."""
-    assert PROMETHEUS is not None
     folder.mkdir(exist_ok=True)
     discover(folder, targets)
     jobs = [{"job_name": role, "file_sd_configs": [{"files": [f"{role}.json"]}]} for role in targets]
     intervals = {"scrape_interval": f"{SCRAPE_S}s", "evaluation_interval": f"{SCRAPE_S}s"}
     configuration = folder / "prometheus.yml"
     configuration.write_text(json.dumps({"global": intervals, "rule_files": [str(RULES)], "scrape_configs": jobs}))
-    address = f"{HOST}:{_free_port()}"
     arguments = (
         f"--config.file={configuration}",
         f"--storage.tsdb.path={folder}/data",
-        f"--web.listen-address={address}",
         "--scrape.discovery-reload-interval=500ms",
     )
-    process = subprocess.Popen([PROMETHEUS, *arguments], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    with running_prometheus(*arguments) as address:
+        yield address
+
+
+@contextmanager
+def running_prometheus(*arguments: str) -> Iterator[str]:
+    """The address of a Prometheus that is ready."""
+    assert PROMETHEUS is not None
+    address = f"{HOST}:{_free_port()}"
+    command = [PROMETHEUS, *arguments, f"--web.listen-address={address}"]
+    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         eventually(lambda: _answers(address))
         yield address
