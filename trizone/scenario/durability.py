@@ -140,7 +140,9 @@ def _writes(calls: Sequence[Sequence[CallAttempt]]) -> Iterator[_ItemWrite]:
                     yield from (_ItemWrite(attempt, kind, action[kind], retried) for kind in _KINDS if action.get(kind))
 
 
-def _judge(result: ItemAudit, name: str, writes: list[_ItemWrite], *, start: bytes, stored: bytes, began: float) -> None:
+def _judge(
+    result: ItemAudit, name: str, writes: list[_ItemWrite], *, start: bytes, stored: bytes, began: float
+) -> None:
     if stored not in (_results([write for write in writes if not write.retried], start) or ()):
         possible = _results(writes, start)
         if possible is None or not _order_is_known(writes):
