@@ -25,16 +25,23 @@ class ProcessDeployment:
 
     def __init__(self, folder: Path) -> None:
         self._data = folder.resolve() / "drill-cluster"
+        self._claim = self._data.with_suffix(".own")  # without this file, the data is a user's
         self._first = DataDirectory(self._data / REGIONS[0])
 
     def remove(self) -> None:
-        """Stop the processes, and delete their data."""
+        """Stop the processes, and delete their data, if a drill has started them."""
+        if not self._claim.exists():
+            return
         stop([DataDirectory(self._data / region) for region in REGIONS])
         if self._data.exists():
             shutil.rmtree(self._data)
+        self._claim.unlink()
 
     def start(self, regions: Sequence[str]) -> list[DrillRegion]:
         """Start a launcher that outlives the drill, on free ports."""
+        if os.path.lexists(self._data):
+            raise CommandError(f"{self._data} was not made by a drill; move it, or choose another --folder.")
+        self._claim.touch()
         print("Starting the cluster.")
         options = ["--detach", "--port=0", "--console", "--nodes-per-zone=2", "--leaders=spread"]
         if len(regions) > 1:

@@ -120,3 +120,20 @@ def test_containers_that_cannot_be_removed_are_reported(tmp_path, capsys):
     ContainerDeployment(tmp_path).file.touch()
     assert main([f"--folder={tmp_path}", "--stop"]) == 2
     assert "try again when Docker works" in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("install_docker")
+@pytest.mark.parametrize(("options", "code"), [([], 2), (["--stop"], 0)])
+def test_a_users_folder_with_the_name_of_the_drills_is_kept(tmp_path, options, code):
+    (theirs := tmp_path / "drill-cluster" / "nodes").mkdir(parents=True)
+    assert [main([f"--folder={tmp_path}", *options]) for _ in range(2)] == [code, code]
+    assert theirs.exists()
+
+
+@pytest.mark.usefixtures("install_docker")
+def test_the_data_of_a_start_that_failed_is_removed(tmp_path, monkeypatch):
+    monkeypatch.setattr("sys.executable", "missing")
+    assert main([f"--folder={tmp_path}"]) == 2
+    (tmp_path / "drill-cluster").mkdir()
+    assert main([f"--folder={tmp_path}", "--stop"]) == 0
+    assert [each.name for each in tmp_path.iterdir()] == ["drill.lock"]
