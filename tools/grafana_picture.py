@@ -1,3 +1,4 @@
+#!/usr/bin/env python3
 """Lets Grafana draw the overview in Chrome, and saves a picture: grafana_picture.py DASHBOARD_URL FILE.
 
 It fails if a panel shows an error, or a stat panel stays without data.

@@ -4,12 +4,12 @@ import asyncio
 import json
 import re
 import signal
+import sys
 
 import pytest
 
 from tests.integration.faults.programs import KEYS, definition, put
-from tests.integration.faults.test_scenarios import PROGRAM, SCENARIO
-from tests.support.launching import called
+from tests.support.launching import ROOT, called
 from trizone.client.target import parse_endpoint
 from trizone.dynamo.expressions import update
 from trizone.dynamo.indexes import IndexProjection
@@ -22,6 +22,12 @@ from trizone.scenario.timeline import FaultTimeline
 from trizone.scenario.workload import driver, tables
 
 pytestmark = pytest.mark.extended
+
+ONE_LOST_REPLY = """
+seconds = 2
+fault = [{ kind = "lost-reply", next = 1 }]
+expect = { nothing_lost = true, nothing_applied_twice = true }
+"""
 
 
 @pytest.fixture
@@ -224,7 +230,7 @@ def test_a_program_is_judged_on_the_table_of_its_last_run(run, client, monkeypat
     )
     try:
         client.put_item(TableName="orders", Item={"id": {"S": "count"}, "orders": {"N": "500"}})
-        result = run(SCENARIO, "--", *PROGRAM, *options)
+        result = run(ONE_LOST_REPLY, "--", sys.executable, str(ROOT / "examples/order_writer.py"), *options)
     finally:
         client.delete_table(TableName="orders")
     assert {name: each["result"] for name, each in result.unmet.items()} == unmet, result
