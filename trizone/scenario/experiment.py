@@ -69,6 +69,8 @@ class Experiment:
     ) -> None:
         for thread in self._threads:
             thread.stop()
+        if isinstance(error, KeyboardInterrupt):
+            self.chronicle.say("The run was interrupted, so it has no verdict and no report.")
         self._stack.__exit__(kind, error, traceback)
 
     @contextmanager

@@ -58,15 +58,20 @@ class StatusChanges:
     def events(self, status: Status, at: float) -> list[RunEvent]:
         """What is new in this status."""
         events = [*self._processes(status, at), *self._elections(status, at), *self._rebuilds(status, at)]
-        has_no_leader = not status.silent and any(
-            not each.leader and each.partition in self._leaders for each in status.partitions
-        )
-        if self._down or self._repairs or has_no_leader:
+        if self._down or self._has_failure(status):
             self._is_ailing = True
         elif self._is_ailing and not ailment_of(status):
             self._is_ailing = False
             events.append(RunEvent(at, "recovery", "The cluster is whole again."))
         return events
+
+    def _has_failure(self, status: Status) -> bool:
+        """Whether a partition needs a repair or has lost its leader, other than because its replicas move."""
+        moving = {each.partition for each in status.partitions if each.state == "rebuilding"}
+        failing = {number for each in status.problems if each.state in _REPAIRS for number in each.partitions}
+        if not status.silent:
+            failing |= {each.partition for each in status.partitions if not each.leader} & self._leaders.keys()
+        return bool(failing - moving)
 
     def _processes(self, status: Status, at: float) -> Iterator[RunEvent]:
         silent = _silent(status)

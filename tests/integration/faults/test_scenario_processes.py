@@ -63,6 +63,8 @@ def test_the_cluster_becomes_whole_after_the_command_is_ended(endpoint, command,
     if number == signal.SIGKILL:
         result = finished(*command("seconds = 1"), timeout=100)
         assert (result.returncode, result.stderr.count("an earlier run has left")) == (0, 2), result
+    else:
+        run.line_with("The run was interrupted")
     eventually(lambda: not any("scenario" in each.name for each in cluster.status().tables))
 
 
