@@ -157,6 +157,5 @@ def _refusal(endpoint: Endpoint, path: str, error: ApiError) -> ClientError:
             f"The server at {endpoint} is too old for this command, or is not a Trizone router; "
             "name the cluster with --config or --data."
         )
-    return UnreachableError(
-        f"{endpoint} answers {path} with HTTP status {error.status}; try --config or --data, if it is Trizone at all."
-    )
+    advice = "name a router's endpoint" if path == "/" else "try --config or --data, if it is Trizone at all"
+    return UnreachableError(f"{endpoint} answers {path} with HTTP status {error.status}; {advice}.")

@@ -17,6 +17,7 @@ from trizone.client import connect
 from trizone.client.target import SettingsFiles, parse_endpoint
 from trizone.cluster.clients.commands import DetachTable, ManageNodes, Throttling
 from trizone.errors import AccessError, RefusedError, SetupError, UnreachableError
+from trizone.scenario.experiment import Experiment
 
 pytestmark = pytest.mark.extended
 
@@ -257,3 +258,11 @@ def test_an_export_from_a_web_server_says_what_is_wrong(trizone, tmp_path):
         said = trizone("table", "export", "abc", tmp_path / "out", "--port", server.server_port, code=1)
         server.shutdown()
     assert "does not answer as DynamoDB does" in said
+
+
+def test_a_scenario_at_a_web_server_advises_no_option_that_it_lacks():
+    with http.server.HTTPServer(("127.0.0.1", 0), http.server.BaseHTTPRequestHandler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        with pytest.raises(UnreachableError, match="HTTP status 501; name a router's endpoint"):
+            Experiment(parse_endpoint(f"http://127.0.0.1:{server.server_port}")).__enter__()
+        server.shutdown()
