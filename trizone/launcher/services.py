@@ -264,7 +264,7 @@ class Services:
             data=str(self._folder),
             listen=address,
             peers=tuple(other for other in self._admin_addresses if other != address),
-            **self._admin_settings,
+            **{"ephemeral": True, **self._admin_settings},
         )
         transport, executor = self._transport(stack), InlineExecutor()
         make = partial(AutoAdmin, settings, MemoryState(), transport, executor, AgreedClock(self._clock), self._random)
