@@ -53,6 +53,7 @@ class Scenario(NamedTuple):
     settings: dict[str, Any]
     timeline: list[TimedFault]
     expect: Expectations
+    is_shipped: bool = False
 
 
 def shipped() -> dict[str, Path]:
@@ -79,4 +80,5 @@ def read_scenario(name: str) -> Scenario:
         except FaultError as error:
             raise CommandError(f"{name}, fault {number}: {error}") from None
     timeline.sort(key=lambda each: each.at)
-    return Scenario(path.stem, file.description, file.seconds, file.settings, timeline, file.expect)
+    is_shipped = path.parent == LIBRARY
+    return Scenario(path.stem, file.description, file.seconds, file.settings, timeline, file.expect, is_shipped)

@@ -12,6 +12,7 @@ from trizone.scenario.definition import Scenario
 from trizone.scenario.experiment import Experiment
 from trizone.scenario.preflight import check_deployment, check_faults
 from trizone.scenario.report import RunReport
+from trizone.scenario.targets import with_names_of
 from trizone.scenario.timeline import FaultTimeline
 from trizone.scenario.verdicts import faults_met
 
@@ -26,6 +27,7 @@ def run_scenario(
     try:
         with Experiment(endpoint) if endpoint else _on_temporary_cluster(scenario) as experiment:
             if is_shared:
+                scenario = with_names_of(scenario, experiment.status) if scenario.is_shipped else scenario
                 check_deployment(scenario, experiment)
             if command:
                 from trizone.scenario.program import run_program  # late, because it loads the router's APIs

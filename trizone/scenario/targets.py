@@ -8,10 +8,11 @@ from msgspec.structs import replace
 
 from trizone.client.status_model import Status
 from trizone.cluster.faults.model import KINDS, STOP_KINDS, Fault
-from trizone.scenario.definition import WORKLOAD
+from trizone.scenario.definition import WORKLOAD, Scenario
 
 STRIKES = frozenset({*STOP_KINDS, "restart", "cut-zone", "disk-full"})
 """The kinds that take replicas out of service."""
+_SHIPPED_ZONES = ("us-east-1a", "us-east-1b", "us-east-1c")
 
 
 def is_for_all_tables(fault: Fault) -> bool:
@@ -33,6 +34,21 @@ def for_tables(fault: Fault, tables: Sequence[str], status: Status) -> list[Faul
         fitting = {each.name for each in status.tables}
     copies = [replace(fault, table=table) for table in tables if table in fitting]
     return copies[:1] if fault.kind in STOP_KINDS else copies
+
+
+def with_names_of(scenario: Scenario, status: Status) -> Scenario:
+    """Replace the temporary cluster's names in a shipped scenario by this cluster's zones and their first nodes."""
+    nodes = [each for each in status.processes if each.role == "storagenode"]
+    names: dict[str | None, str] = {}
+    for shipped, zone in zip(_SHIPPED_ZONES, sorted({each.zone for each in nodes if each.zone}), strict=False):
+        names[shipped] = zone
+        names[f"{shipped}-1"] = min(each.name for each in nodes if each.zone == zone)
+
+    def renamed(fault: Fault) -> Fault:
+        zone, node, process = (names.get(name, name) for name in (fault.zone, fault.node, fault.process))
+        return replace(fault, zone=zone, node=node, process=process)
+
+    return scenario._replace(timeline=[each._replace(fault=renamed(each.fault)) for each in scenario.timeline])
 
 
 def in_one_zone(first: Fault, second: Fault, status: Status) -> bool:

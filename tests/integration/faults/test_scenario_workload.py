@@ -10,6 +10,7 @@ import pytest
 
 from tests.integration.faults.programs import KEYS, definition, put
 from tests.support.launching import ROOT, called
+from trizone import Cluster
 from trizone.client.target import parse_endpoint
 from trizone.dynamo.expressions import update
 from trizone.dynamo.indexes import IndexProjection
@@ -267,3 +268,17 @@ def test_a_second_zone_is_struck_only_after_the_first_has_recovered(run):
 def test_the_workload_survives_each_shipped_scenario(run, name):
     result = run(shipped()[name].read_text())
     assert result.unmet.keys() <= {"write_pause", "read_pause"}, result  # those depend on idle cores
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("run")
+@pytest.mark.parametrize("name", ["zone-outage", "wrong-clocks"])
+def test_a_shipped_scenario_strikes_zones_of_other_names_but_a_copy_means_what_it_says(name, tmp_path):
+    (tmp_path / "copy.toml").write_text(shipped()[name].read_text())
+    with Cluster(region="eu-west-1", lazy_partitions=False) as cluster:
+        copied = called("scenario", "run", "copy.toml", "--endpoint", cluster.endpoint)
+        called("scenario", "run", name, "--endpoint", cluster.endpoint, "--json", "json")
+    assert (copied.returncode, "us-east-1a" in copied.stderr) == (2, True)
+    report = json.loads((tmp_path / "json").read_text())
+    assert set(re.findall(r"\w+-\w+-1[abc]", str(report["faults"]))) == {"eu-west-1a", "eu-west-1b"}
+    assert [each["passed"] for each in report["checks"] if each["name"] == "faults"] == [True]
