@@ -42,7 +42,9 @@ async def flipped_bit_in_the_log(storm: Storm) -> None:
         damage_newest_segment(node, storm.random.choice(LOSSES), storm.random)
         return
     path = storm.random.choice(segments)
-    node.disk.flip_bit(path, storm.random.randrange(node.disk.size_of(path)), storm.random.randrange(8))
+    if not (size := node.disk.size_of(path)):  # it was created, but never written
+        return
+    node.disk.flip_bit(path, storm.random.randrange(size), storm.random.randrange(8))
     node.log_is_damaged = True
     if storm.random.random() < 0.6:
         await node.crash(power_lost=storm.random.random() < 0.5)

@@ -1,11 +1,13 @@
 """Short seeds are clean and repeat, their faults and thresholds take effect, and they notice a stall."""
 
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
 
 from tests.simulation.faults.lasting import LASTING, dead_nodes
+from tests.simulation.faults.members import flipped_bit_in_the_log
 from tests.simulation.harness.seeds import SWARM_FAILED, fresh_seeds
 from tests.simulation.harness.shape import TRIMMING, Shape
 from tests.simulation.scenarios.storm import Features
@@ -48,6 +50,24 @@ def test_small_stores_grow_their_maps_and_are_compacted():
     ):
         clean_run(1, replace(CALM, lasting="wrong clocks"))
     assert (resize.called, swap.called) == (True, True)
+
+
+@pytest.mark.extended
+def test_an_empty_segment_has_no_bit_to_flip(monkeypatch):
+    @asynccontextmanager
+    async def flip_in_empty_segment(storm, _):
+        node = storm.cluster.nodes[0]
+        await node.crash()
+        with (
+            patch("tests.simulation.faults.members.unlucky_node", return_value=node),
+            patch.object(node.disk, "size_of", return_value=0) as size_of,
+        ):
+            await flipped_bit_in_the_log(storm)
+        assert (size_of.called, node.log_is_damaged) == (True, False)
+        yield
+
+    monkeypatch.setitem(LASTING, "empty segment", flip_in_empty_segment)
+    clean_run(1, replace(CALM, seconds=0.5, lasting="empty segment"))
 
 
 def test_a_threshold_that_the_node_no_longer_has_is_an_error():
