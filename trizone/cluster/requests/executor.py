@@ -236,19 +236,20 @@ class Executor:
 
     def _send(self, request: PendingRequest, node: int, now: float) -> None:
         """Queue the request on the lane to `node`, or route it if `node` is 0."""
-        if not node:
-            if request.call.any_replica:
-                node = self._routes.any_node(request.partition, self._lanes, now)
-            else:
-                node = self._routes.leader_node(request.partition, now)
+        partition = request.partition
+        if request.call.any_replica:  # it carries no epoch, because a lagging replica may answer
+            node = node or self._routes.any_node(partition, self._lanes, now)
+            if (partition.leaving or partition.dropping) and not request.pauses:  # after a backoff, any copy will do
+                node = self._routes.staying_node(partition, node, request.node, now)
+        else:
+            node = node or self._routes.leader_node(partition, now)
+            request.epoch = self._routes.epoch(partition.id)
         lane = self._lanes.get(node) or self._open_lane(node)
         if lane is None:
             self._routes.suspect(node, now)
-            self._carry_out(request, after_break(self._routes, request.partition, node, request, now))
+            self._carry_out(request, after_break(self._routes, partition, node, request, now))
             return
         request.node = node
-        if not request.call.any_replica:  # a lagging replica may answer those
-            request.epoch = self._routes.epoch(request.partition.id)
         lane.submit(request)
 
     def _enabled(self, feature: Feature) -> bool:

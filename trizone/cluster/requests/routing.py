@@ -178,6 +178,18 @@ class Routes:
             return leader
         return self._least_busy_node(partition, leader, len(load.unanswered), loads, now)
 
+    def staying_node(self, partition: Partition, chosen: int, tried: int, now: float) -> int:
+        """Return `chosen` if it keeps a full replica. Otherwise prefer a node that does, other than the one `tried`.
+
+        A removed replica gets no more entries, not even that of its removal, and answers from its frozen store until
+        auto-admin has it dropped. The oldest replica is taken instead, because the newest may still be catching up.
+        """
+        staying = [place.node for place in partition.wanted_voters if not place.log_only]
+        if chosen in staying:
+            return chosen
+        usable = (node for node in staying if node != tried and not self._is_avoided(partition.id, node, now))
+        return next(usable, chosen)
+
     def _least_busy_node(
         self, partition: Partition, leader: int, leader_load: int, loads: Mapping[int, LaneLoad], now: float
     ) -> int:
