@@ -414,6 +414,23 @@ class Replicas:
     def _add(
         self, partition_id: int, replica_id: int, partition: Partition | None, origin: InitialState, store: Store
     ) -> HostedReplica:
+        """Host a replica. A damaged store that has applied nothing is replaced once, which blocks briefly."""
+        host = partial(self._host, partition_id, replica_id, partition, origin)
+        try:
+            return host(store)
+        except DAMAGE as damage:
+            if is_of_system(damage) or store.applied().position:
+                raise
+            store.close()
+            try:
+                self._starter.set_aside(partition_id, replica_id, damage)
+                return host(self._starter.open(partition_id, replica_id))
+            except (OSError, StoreFull) as error:  # the log has the replica, so only a restart can try again
+                raise damage from error
+
+    def _host(
+        self, partition_id: int, replica_id: int, partition: Partition | None, origin: InitialState, store: Store
+    ) -> HostedReplica:
         nodes = {} if partition is None else {member.replica: member.node for member in partition.replicas}
         nodes[replica_id] = self._node
         now = self._context.clock.boottime()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 from contextlib import closing
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
 from msgspec.structs import replace
@@ -17,6 +17,7 @@ from tests.simulation.splits.steps import active, filled, finished, follower_nod
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.splits.live_copy import LiveCopy
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import StoreBroken
 from trizone.storagenode.storage.row_sums import ALL
 
 pytestmark = pytest.mark.extended
@@ -234,3 +235,22 @@ def test_a_child_that_fails_to_open_is_opened_later():
         await finished(made, parent)
 
     run(1, story)
+
+
+def test_a_child_whose_empty_store_is_damaged_gets_another():
+    async def story(made):
+        parent = await filled(made)
+        registry = follower_node(made, parent).node.registry
+        create_store = registry._create_store
+
+        def create_damaged(partition, replica):
+            store = create_store(partition, replica)
+            store.row = Mock(side_effect=StoreBroken("a row has an unknown name"))
+            return store
+
+        with patch.object(registry, "_create_store", side_effect=create_damaged) as create:
+            await order(made, parent)
+            await finished(made, parent)
+        assert create.call_count == 2
+
+    run(1, story, expected_errors=("is damaged, and is rebuilt",))
