@@ -363,7 +363,8 @@ def partitions(
         for record in catalog.partitions
         if record.state == state
     ]
-    return tuple(sorted(found, key=lambda partition: (partition.table, partition.keys[0], partition.partition)))
+    # Internal tables have no name. They come last, because scripts take the first partition for one of their own.
+    return tuple(sorted(found, key=lambda each: (not each.table, each.table, each.keys[0], each.partition)))
 
 
 def _shown_name(record: common_pb2.TableRecord, names: Mapping[int, str]) -> str:

@@ -56,8 +56,9 @@ def test_status_shows_every_process(client: Any, data: Path) -> None:
 
 def test_status_shows_partitions_with_replicas_in_three_zones(client: Any, data: Path) -> None:
     put(client, "seen by status")
-    partitions = eventually(lambda: _led(status_of(data)["partitions"]))
-    assert len(partitions) == 3
+    listed = eventually(lambda: _led(status_of(data)["partitions"]))
+    partitions, of_ledger = listed[:3], listed[3:]
+    assert {partition["table"] for partition in of_ledger} == {""}
     assert partitions[0]["range"][0] == "00" * 16
     assert partitions[-1]["range"][1] == "ff" * 16
     for partition in partitions:
@@ -132,8 +133,7 @@ def test_status_without_auto_admin_asks_the_nodes(client: Any, up: Up, data: Pat
     finally:
         os.kill(pid, signal.SIGCONT)
     assert up.process.poll() is None
-    assert len(partitions) == 3
-    assert all(partition["table"] == "things" for partition in partitions)
+    assert [partition["table"] for partition in partitions if partition["table"]] == ["things"] * 3
 
 
 def test_data_survives_a_killed_launcher_and_no_child_survives_a_kill_or_a_stop(tmp_path: Path) -> None:
