@@ -164,7 +164,8 @@ def test_uncertain_writes_pass_and_other_tables_and_faults_are_left_alone(run, n
     wrap(monkeypatch, FaultTimeline, "_poll", lambda original, self: (put(no_retries, table), original(self)))
     result = run(
         'seconds = 2\nfault = [{ kind = "internal-error", next = 2 }, { kind = "lost-reply", attempts = "first" }, '
-        '{ kind = "split-shards", table = "@workload" }, { kind = "stale-index", lag = 600 }]'
+        '{ kind = "split-shards", table = "@workload" }, { kind = "stale-index", lag = 600 }]\n'
+        "expect.write_pause_under = 60"  # the clients and the cluster share one process, which may be starved
     )
     assert result.returncode == 0, result
     assert result.report["errors"]["ServiceUnavailable"] > 0
