@@ -207,8 +207,8 @@ async def test_new_tables_avoid_a_full_node(made):
     await create(made, "new")
     assert await put(made, table="new") == {}
     assert {each.partition_id for each in victim.hosted_all()} <= older
-    # Its one older replica leaves the full disk too.
-    assert await made.cluster.until(lambda: (len(made.hosted("node-a")), len(victim.hosted_all())) == (4, 0), 120)
+    # Its older replicas, also the ledger's, leave the full disk too.
+    assert await made.cluster.until(lambda: (len(made.hosted("node-a")), len(victim.hosted_all())) == (6, 0), 120)
 
 
 @simulated()
@@ -233,7 +233,7 @@ async def test_a_replica_that_never_found_space_is_withdrawn_with_its_table(made
     await create(made, "new")
     await load(made, "new", 6)
     assert "TableDescription" in await call(made, "DeleteTable", TableName="new")
-    assert await made.cluster.until(lambda: len(victim.node.topology.partitions) == 3, 5)
+    assert await made.cluster.until(lambda: len(victim.node.topology.partitions) == 6, 5)  # with the ledger
     assert victim.disk.list("data/partitions") == before
 
 
@@ -259,9 +259,9 @@ async def test_a_deleted_tables_stream_gives_way_when_the_disks_fill_up(made):
     await load(made, "large", 90)
     await call(made, "DeleteTable", TableName="large")
     await made.settle()
-    assert [len(member.hosted_all()) for member in made.cluster.nodes] == [2] * 3
+    assert [len(member.hosted_all()) for member in made.cluster.nodes] == [3] * 3  # with the ledger
     await fill(made.cluster.nodes, 0)
-    assert await made.cluster.until(lambda: all(len(member.hosted_all()) == 1 for member in made.cluster.nodes), 10)
+    assert await made.cluster.until(lambda: all(len(member.hosted_all()) == 2 for member in made.cluster.nodes), 10)
     await resumed(made)
     assert await put(made) == {}
 
@@ -307,10 +307,10 @@ async def test_a_start_finishes_an_interrupted_drop(made):
     registry._remove_files = lambda *_: made.cluster.start_work(member.crash())
     await call(made, "DeleteTable", TableName="gone")
     assert await made.cluster.until(lambda: member.down, 2)
-    assert len(files(member, "partitions")) == 2
+    assert len(files(member, "partitions")) == 3  # with the ledger
     member.start()
     await made.settle()
-    assert (len(files(member, "partitions")), len(files(member, "trash"))) == (1, 1)
+    assert (len(files(member, "partitions")), len(files(member, "trash"))) == (2, 1)
 
 
 @pytest.mark.parametrize("stop", ["clean", "killed"])
