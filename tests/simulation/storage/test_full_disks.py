@@ -207,8 +207,8 @@ async def test_new_tables_avoid_a_full_node(made):
     await create(made, "new")
     assert await put(made, table="new") == {}
     assert {each.partition_id for each in victim.hosted_all()} <= older
-    # Its older replicas, also the ledger's, leave the full disk too.
-    assert await made.cluster.until(lambda: (len(made.hosted("node-a")), len(victim.hosted_all())) == (6, 0), 120)
+    # Its one older replica with items leaves the full disk too. That of the empty ledger would free nothing.
+    assert await made.cluster.until(lambda: (len(made.hosted("node-a")), len(victim.hosted_all())) == (5, 1), 120)
 
 
 @simulated()

@@ -310,7 +310,7 @@ async def damage_a_follower(made: SnapshotCluster, fault=Damage.STORE) -> str:
     [
         ([errno.ENOSPC], False),
         ([errno.ENOSPC] * PIECES, False),
-        ([errno.ENOSPC] * (PIECES + 1), True),
+        ([errno.ENOSPC] * (PIECES + 1), False),
         ([errno.EIO], True),
     ],
 )
@@ -325,8 +325,7 @@ def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypa
     async def story(made: SnapshotCluster) -> None:
         member = made.node(await cause(made))
         assert await made.cluster.until(lambda: not left, 5)
-        waits_for_space = cause is damage_a_follower and errno.ENOSPC in codes  # a repair still has its old store
-        if stops and not waits_for_space:
+        if stops:
             assert await made.cluster.until(lambda: made.cluster.failures, 5)
             await member.crash()
             assert all("the rename failed" in failure for failure in made.cluster.failures)
