@@ -20,6 +20,7 @@ from trizone.cluster.monitoring.telemetry import process_registry
 from trizone.cluster.net.grpc_security import security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import StartError, run_service, until_stopped
+from trizone.cluster.process_report import METHODS, ProcessReporter
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.ephemeral import DurabilityError, claim_folder
 from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
@@ -60,6 +61,7 @@ async def _serve_from(
     agent = FaultAgent(settings, transport)
     registry = process_registry()
     status = StatusServer(registry, lambda: service.leader_known, service.waiting_for)
+    transport.also_serve(METHODS[AUTO_ADMIN], ProcessReporter(settings, status.metrics).answer)
     try:
         await service.start(faults.handlers if settings.faults == "on" else None)
         registry.register(AutoAdminMetrics(service))

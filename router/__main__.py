@@ -47,7 +47,15 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
         known_keys = read_credentials(settings.credentials_file) if settings.credentials_file else ()
         start = image_start(os.environ)
         router = Router(
-            settings, transport, clock, SystemRandom(), status.address, keyring, known_keys, image_start=start
+            settings,
+            transport,
+            clock,
+            SystemRandom(),
+            status.address,
+            keyring,
+            known_keys,
+            image_start=start,
+            metrics=status.metrics,
         )
         registry.register(RouterMetrics(router))
         registry.register(ClockMetrics(settings.region, router.time_keeper.state))

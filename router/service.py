@@ -38,6 +38,7 @@ from trizone.router.admin.command_routes import command_routes
 from trizone.router.admin.dax_route import cache_user, dax_route
 from trizone.router.admin.hot_keys import HotKeyReader
 from trizone.router.admin.policy_watch import watch_policies
+from trizone.router.admin.process_routes import process_routes
 from trizone.router.admin.reachability import Reachability
 from trizone.router.admin.routes import AdminRoute
 from trizone.router.admin.status_page import status_routes
@@ -102,6 +103,7 @@ class Router:
         unlock: Unlock | None = None,
         replies: UnsentReplies | None = None,
         add_followers: Callable[[bool], Awaitable[None]] | None = None,
+        metrics: Callable[[], Awaitable[bytes]] | None = None,
     ) -> None:
         """`keyring` decrypts the secrets of the catalog's users. `known_keys` come from the credentials file.
 
@@ -109,6 +111,7 @@ class Router:
         `image_start` is how the container image started it, if it did (`cluster.runtime.image`).
         `replies` are those of another HTTP server that adds requests to `queue`.
         `add_followers(for_good)` completes a single process's lazy partitions before a fault or an operator meets them.
+        `metrics` returns the process's metrics, for a support bundle.
         """
         self._settings = settings
         self._fault_agent = FaultAgent(settings, transport)
@@ -120,8 +123,8 @@ class Router:
             _ = (*operations.values(), *WORKERS.values(), *map(import_module, _ON_FIRST_USE))
         self.requests = RequestMetrics(operations)
         self._traffic = traffic.TrafficHistory(f"{settings.name} {clock.wall()}", self.requests.item_totals)
-        metrics = advertised(metrics_address) or metrics_address
-        self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics, pid=os.getpid())
+        metrics_address = advertised(metrics_address) or metrics_address
+        self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics_address, pid=os.getpid())
         self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)
         self.catalog.regions = settings.regions
         self.time_keeper = TimeKeeper(clock, transport, lambda: self.catalog.topology, settings.name)
@@ -164,6 +167,7 @@ class Router:
             has_role=bool(settings.tls_certificate),
         )
         of_operators = [*status_routes(settings, transport, self.catalog, self._file_users), *commands]
+        of_operators += process_routes(settings, transport, self.catalog, metrics)
         if add_followers is not None:
             of_operators = [route.after(partial(add_followers, False)) for route in of_operators]
         routes = (self.faults.route, self.hot_keys.route, trigger_route(self.triggers), *of_operators)

@@ -23,6 +23,7 @@ from trizone.cluster.net.advertise import advertised, beside
 from trizone.cluster.net.grpc_security import Security, security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import EXIT_CANNOT_START, StartError, run_service, settle_garbage
+from trizone.cluster.process_report import METHODS, ProcessReporter
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.cpu import CpuMeter
 from trizone.cluster.runtime.ephemeral import DurabilityError, claim_folder
@@ -96,6 +97,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     node = StorageNode(settings, seams)
     registry = process_registry()
     status = StatusServer(registry, lambda: _is_ready(node), lambda: waiting_for(node))
+    transport.also_serve(METHODS[STORAGE_NODE], ProcessReporter(settings, status.metrics).answer)
     broken: list[BaseExceptionGroup[BaseException]] = []
     try:
         await status.start(settings.metrics_listen)

@@ -13,6 +13,7 @@ from trizone.cluster.monitoring.telemetry import process_registry
 from trizone.cluster.net.grpc_security import security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import run_service, until_stopped
+from trizone.cluster.process_report import METHODS, ProcessReporter
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import REPLICATOR
@@ -33,6 +34,7 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
     replicator = Replicator(settings, faults.transport, clock, SystemRandom())
     registry = process_registry()
     status = StatusServer(registry, lambda: replicator.ready)
+    transport.also_serve(METHODS[REPLICATOR], ProcessReporter(settings, status.metrics).answer)
     try:
         await faults.start(replicator.time_keeper)
         await replicator.start()

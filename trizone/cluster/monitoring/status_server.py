@@ -74,6 +74,10 @@ class StatusServer:
         if self._server is not None:
             self._server.close()
 
+    async def metrics(self) -> bytes:
+        """Return what /metrics serves."""
+        return await _exposition(self._registry)
+
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with asyncio.timeout(READ_SECONDS):

@@ -308,10 +308,15 @@ class GrpcTransport:
         self._serving: set[_GrpcServer] = set()
         self._reloading: asyncio.Task[None] | None = None
         self._retiring = HandlerTasks()
+        self._further: dict[str, UnaryHandler] = {}
+
+    def also_serve(self, method: str, handler: UnaryHandler) -> None:
+        """Add a method of the process itself to each server that starts from now on."""
+        self._further[method] = handler
 
     async def serve(self, address: str, handlers: Handlers) -> Server:
         """Listen on "host:port"; port 0 picks a free one. Raises OSError when the port is taken."""
-        service = _Service(handlers, Gate(self._security))
+        service = _Service(Handlers({**handlers.unary, **self._further}, handlers.streams), Gate(self._security))
         server = aio.server(options=_SERVER_OPTIONS)
         server.add_generic_rpc_handlers((service,))
         credentials = self._security.credentials
