@@ -42,7 +42,7 @@ from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import decode_table
 from trizone.errors import CommandError, SetupError, UnreachableError
-from trizone.local.data_directory import DataDirectory, RunFile, clusters_in, running_cluster
+from trizone.local.data_directory import DataDirectory, ProcessRecord, RunFile, clusters_in, running_cluster
 
 KINDS: tuple[type[Settings], ...] = (RouterSettings, StorageNodeSettings, AutoAdminSettings, ReplicatorSettings)
 _Result = TypeVar("_Result")
@@ -97,9 +97,6 @@ class ClusterClient:
         if isinstance(self.target, Endpoint):
             return [RouterClient(self.target, self._variables)]
         settings, run = self.settings, self._run_file()
-        variables = {"AWS_REGION": settings.region}
-        if settings.tls_authorities and (run or not os.environ.get("AWS_CA_BUNDLE")):
-            variables["AWS_CA_BUNDLE"] = settings.tls_authorities
         if run is None and isinstance(settings, RouterSettings) and not settings.listen.endswith(":0"):
             addresses = [_reachable(settings.listen)]
         elif run is None:
@@ -108,9 +105,22 @@ class ClusterClient:
             addresses = [each.address for each in run.processes if each.role == "router"]
         if not addresses:
             raise UnreachableError(f"No router of cluster {settings.cluster_id} is known; name one with --endpoint.")
-        endpoints = [parse_endpoint(_scheme(settings) + address) for address in addresses]
-        routers = [RouterClient(endpoint, {**variables, **self._variables}) for endpoint in endpoints]
+        routers = [self.router_at(address) for address in addresses]
         return routers if run else _own(routers, settings.cluster_id)
+
+    def router_at(self, address: str) -> RouterClient:
+        """A client of the cluster's router at host:port. It has not been called yet."""
+        if isinstance(self.target, Endpoint):
+            return RouterClient(parse_endpoint(address)._replace(scheme=self.target.scheme), self._variables)
+        settings = self.settings
+        variables = {"AWS_REGION": settings.region}
+        if settings.tls_authorities and (isinstance(self.target, Path) or not os.environ.get("AWS_CA_BUNDLE")):
+            variables["AWS_CA_BUNDLE"] = settings.tls_authorities
+        return RouterClient(parse_endpoint(_scheme(settings) + address), {**variables, **self._variables})
+
+    def launched_processes(self) -> Sequence[ProcessRecord]:
+        """The processes of `trizone up`, without calling any. Other targets have none."""
+        return run.processes if (run := self._run_file()) else ()
 
     @property
     def router(self) -> RouterClient:
@@ -148,7 +158,10 @@ class ClusterClient:
 
     def status(self, path: str = PATH) -> Status:
         """The survey, evaluated."""
-        survey = self.survey(path)
+        return self.evaluate(self.survey(path))
+
+    def evaluate(self, survey: Survey) -> Status:
+        """The status that a survey of this cluster shows."""
         if isinstance(self.target, Endpoint):
             try:
                 return status_of(str(self.router.endpoint), survey)
