@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from functools import partial
 from typing import Final
 
+from tests.simulation.faults.sickness import SICKNESSES, Sickness, busiest
 from tests.simulation.faults.storm import Storm
-from tests.simulation.harness.cluster import Member, SimulatedCluster
+from tests.simulation.harness.cluster import Member, NodeMember, SimulatedCluster
 from tests.simulation.harness.shape import ZONES
 
 OFFSETS_S: Final = (90, 2 * 3600, 2 * 86_400, 400 * 86_400)
@@ -40,7 +42,13 @@ async def wrong_clocks(storm: Storm, machines: list[Member]) -> AsyncIterator[No
         machine.clock.skew -= offset_s
 
 
+def sick_node(sickness: Sickness, storm: Storm, machines: list[Member]) -> AbstractAsyncContextManager[None]:
+    """The node that leads most partitions falls sick."""
+    return sickness(storm.cluster, busiest([machine for machine in machines if isinstance(machine, NodeMember)]))
+
+
 LASTING: Final[dict[str, Callable[[Storm, list[Member]], AbstractAsyncContextManager[None]]]] = {
     "dead nodes": dead_nodes,
     "wrong clocks": wrong_clocks,
+    **{name: partial(sick_node, sickness) for name, sickness in SICKNESSES.items()},
 }

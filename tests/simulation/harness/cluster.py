@@ -27,7 +27,7 @@ from tests.simulation.harness.stores import OFTEN, WatchedStores
 from tests.simulation.harness.trace import Trace
 from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.disk import SimulatedDisk
-from tests.support.simulated.machine import CutShort, SeededRandom, SimulatedClock, SimulatedExecutor
+from tests.support.simulated.machine import CutShort, SeededRandom, SimulatedClock, SimulatedExecutor, Slowness
 from tests.support.simulated.objects import MemoryObjectStorage
 from tests.support.simulated.process import Process
 from tests.support.simulated.stores import MemoryStores
@@ -146,6 +146,7 @@ class NodeMember(Member):
         self.disk = SimulatedDisk()
         self.node: StorageNode | None = None
         self.executors: list[SimulatedExecutor] = []
+        self.log_slowness, self.store_slowness = Slowness(), Slowness()
         self.folder = folder
         self.memory_stores = MemoryStores()
         self.store_disk = None if folder is None else PowerCutDisk(folder / "partitions")
@@ -171,7 +172,10 @@ class NodeMember(Member):
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
-        self.executors = [SimulatedExecutor(Random(self._random.getrandbits(62))) for _ in "lw"]
+        self.executors = [
+            SimulatedExecutor(Random(self._random.getrandbits(62)), slowness=slowness)
+            for slowness in (self.log_slowness, self.store_slowness)
+        ]
         seams = Seams(
             clock=self.agreed_clock,
             disk=self.disk,

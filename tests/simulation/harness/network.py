@@ -44,6 +44,8 @@ class Weather:
     overtake_share: float = 0.0
     """Of messages on a stream, those that later ones may overtake."""
     cut: set[tuple[str, str]] = field(default_factory=set)
+    refused: set[tuple[str, str]] = field(default_factory=set)
+    """Links on which a firewall answers each message with a reset, so that the sender knows at once."""
 
 
 class SimulatedNetwork:
@@ -90,10 +92,10 @@ class SimulatedNetwork:
         """Whether what `source` sends to `target` vanishes."""
         return (source, target) in self.weather.cut
 
-    def breaks(self) -> bool:
-        """Whether the next message breaks its connection."""
+    def breaks(self, source: str, target: str) -> bool:
+        """Whether the next message from `source` to `target` breaks its connection."""
         share = self.weather.break_share
-        return share > 0 and self.random.random() < share
+        return (source, target) in self.weather.refused or (share > 0 and self.random.random() < share)
 
     def is_busy(self) -> bool:
         """Whether the next message has to wait for its connection."""
@@ -185,7 +187,8 @@ class SimulatedStream:
         if self._broken:
             raise TransportError(f"the stream from {self._here} to {self._there} is broken")
         vanishes = network.is_cut(self._here, self._there) or self.other._powerless
-        breaks = not vanishes and (self._lost_something or self._was_not_heard() or network.breaks())
+        has_gap = self._lost_something or self._was_not_heard()
+        breaks = not vanishes and (has_gap or network.breaks(self._here, self._there))
         network.sent(self._here, self._there, self._method, message, lost=vanishes or breaks)
         if vanishes:
             self._lose()
@@ -411,7 +414,7 @@ class SimulatedTransport:
         if self._dead:
             raise TransportError("this process is dead")
         is_cut = network.is_cut(source, target)
-        breaks = not is_cut and network.breaks()
+        breaks = not is_cut and network.breaks(source, target)
         network.sent(source, target, method, message, lost=is_cut or breaks)
         if is_cut:
             await asyncio.sleep(CONNECT_SECONDS)

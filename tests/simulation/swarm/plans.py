@@ -7,7 +7,6 @@ from random import Random
 from typing import Final
 
 from tests.simulation.faults import keys
-from tests.simulation.faults.lasting import LASTING
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.storm import Features, Plan
@@ -70,7 +69,7 @@ def draw_swarm(seed: int) -> SwarmPlan:
         features=Features(*(random.random() < chance for chance in (0.1, 0.2, 0.15, 0.08))),
         encrypted=encrypted,
         plain_seconds=random.uniform(0.1, 0.6) if encrypted and random.random() < 0.3 else 0.0,
-        lasting=random.choice(["dead nodes", *LASTING]),
+        lasting=random.choice(("dead nodes", "dead nodes", "wrong clocks")),
         thresholds=tuple(name for name in LOWERED if random.random() < 0.6),
         other_tables=random.random() < 0.15,
         log_replicas=log_replicas,

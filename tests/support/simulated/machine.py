@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+import math
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from random import Random
 from typing import TypeVar
 
@@ -49,6 +51,34 @@ class SimulatedClock(SoleClock):
         return asyncio.get_running_loop().time() * (1 + self._drift)
 
 
+class Slowness:
+    """How much longer a machine's disk takes for each piece of work. It outlasts the lives of the process."""
+
+    def __init__(self) -> None:
+        self._delays_s: list[float] = []
+        self._shrunk = asyncio.Event()
+
+    @contextmanager
+    def of(self, seconds: float) -> Iterator[None]:
+        """Delay all work within the block; infinity lets it hang. Of several delays, the longest applies."""
+        self._delays_s.append(seconds)
+        try:
+            yield
+        finally:
+            self._delays_s.remove(seconds)
+            self._shrunk.set()
+            self._shrunk = asyncio.Event()
+
+    async def wait(self) -> None:
+        """Wait for the delay, or until it is lifted."""
+        now = asyncio.get_running_loop().time
+        began = now()
+        while self._delays_s and (end := began + max(self._delays_s)) > now():
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(None if math.isinf(end) else end):
+                    await self._shrunk.wait()
+
+
 class SimulatedExecutor:
     """Runs blocking work on the one thread there is, after a virtual while.
 
@@ -56,8 +86,9 @@ class SimulatedExecutor:
     until the process is killed.
     """
 
-    def __init__(self, random: Random, *, slowest: float = 0.002) -> None:
+    def __init__(self, random: Random, *, slowest: float = 0.002, slowness: Slowness | None = None) -> None:
         self._random = random
+        self._slowness = slowness or Slowness()
         self.fastest, self.slowest = 0.0001, slowest
         self._moves = asyncio.Event()
         self._moves.set()
@@ -65,6 +96,7 @@ class SimulatedExecutor:
     async def run(self, function: Callable[[], T]) -> T:
         """The function's result after a virtual delay."""
         await asyncio.sleep(self._random.uniform(self.fastest, self.slowest))
+        await self._slowness.wait()
         await self._moves.wait()
         try:
             return function()
