@@ -21,7 +21,6 @@ from msgspec.structs import replace
 
 from trizone.cluster.features import Feature
 from trizone.cluster.monitoring import request_feed, usage_feed
-from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
 from trizone.cluster.security.sigv4 import Request, access_key
@@ -30,6 +29,7 @@ from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operat
 from trizone.dynamo.table import Table
 from trizone.router.access.permissions import Arns
 from trizone.router.admin.call_tap import CallTap
+from trizone.router.admin.request_history import RequestHistory
 from trizone.router.admin.routes import AdminRoute
 from trizone.router.api import Api, Operation, Planner, operations_by_name, operations_by_target
 from trizone.router.context import RequestContext
@@ -82,6 +82,7 @@ class Gateway:
         guard: Guard | None = None,
         observer: Observer,
         faults: FaultInjector,
+        history: RequestHistory,
         admin_routes: Sequence[AdminRoute] = (),
         amend_plain: Callable[[HttpRequest, HttpResponse], HttpResponse] | None = None,
     ) -> None:
@@ -105,8 +106,7 @@ class Gateway:
         self._amend_plain = amend_plain or (lambda _, answer: answer)
         # What the landing page and the health check say about the cluster.
         self._about = (settings.console_url, settings.cluster_id, settings.strict)
-        self.slow_threshold_s = settings.slow_request_seconds
-        self.slow_log = SlowLog(_log)
+        self.history, self.slow_s, self.trails = history, history.slow_s, history.trails
         self._timeout_s = min(settings.retry_seconds, REQUEST_TIMEOUT_MAX_S)
         self._id_prefix = _base32(context.random.bytes(16)).ljust(REQUEST_ID_LENGTH - len(str(FIRST_NUMBER)), "0")
         # The feeds of recent requests and of their usage. They are filled only while somebody polls them (`watched`).
@@ -133,10 +133,10 @@ class Gateway:
             handler.operation, handler.name, handler.protocol = operation, operation.name, operation.api.protocol
             if received.is_refused:  # shed by the HTTP layer; an earlier attempt of a retry may have written
                 raise overloaded(may_have_written=operation.may_write and may_be_retry(received.headers))
-            account, caller = self._authenticate(received, operation)
+            account, handler.caller = self._authenticate(received, operation)
             handler.body = body = handler.protocol.decode(received, operation.shape)
             operation.shape.validate(body)
-            handler.context = self._context_of(received, operation, account, caller)
+            handler.context = self._context_of(received, operation, account, handler.caller)
             if (self.feed.watched or self.usage.watched) and operation.spec.members is not None:
                 handler.context.executor = CallTap(self.executor)  # observes the calls, for the feeds
             if self._faults.active:

@@ -1,7 +1,7 @@
 """Holds the state of one request in the gateway's pipeline, and turns its outcome into the response.
 
 `Gateway.handle` creates a `RequestHandler` for each API request and fills it in, stage by stage. The request ends with
-`succeed` or `fail`, which encode the response, report it to the metrics, the slow log and the feeds, and send it.
+`succeed` or `fail`, which encode the response, report it to the metrics, the history and the feeds, and send it.
 """
 
 from __future__ import annotations
@@ -12,17 +12,21 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
+from msgspec.structs import replace
+
 from trizone.cluster.monitoring import request_feed, usage_feed
-from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.requests.executor import CallRunner
+from trizone.cluster.requests.trails import CallTrail, CallTrails
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.timekeeping.waits import until_may_stamp
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_doubt, internal
+from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.permissions import Arns
-from trizone.router.admin.call_tap import record_usage, tapped_parts
+from trizone.router.admin.call_tap import CallTap, described_parts, record_usage
+from trizone.router.admin.request_history import RequestHistory, attempts_of, timing_of
 from trizone.router.admin.request_records import attempt_of, shortened, tables_of
 from trizone.router.api import ApiProtocol, Operation, Planner
 from trizone.router.context import RequestContext
@@ -36,6 +40,7 @@ if TYPE_CHECKING:
 
 FALLBACK_PROTOCOL = JsonProtocol("")
 """Encodes the errors of requests that belong to no API."""
+_THROTTLES = (PROVISIONED_EXCEEDED, THROTTLING, "RequestLimitExceeded")
 _NO_BODY: dict[str, Any] = {}  # placeholder until the body is decoded; never modified
 _log = logging.getLogger("trizone.router.gateway")  # the whole pipeline logs under one name
 
@@ -60,8 +65,9 @@ class HandlerHost(Protocol):
     clock: Clock
     arns: Arns
     observer: Observer
-    slow_threshold_s: float
-    slow_log: SlowLog
+    history: RequestHistory
+    slow_s: float
+    trails: CallTrails
     feed: request_feed.RequestFeed
     usage: usage_feed.UsageFeed
 
@@ -73,7 +79,7 @@ class RequestHandler:
     """The state of one request. Until its body is valid, `context` is the gateway's shared `base_context`."""
 
     __slots__ = (
-        "_gateway", "_received", "_respond", "_started_at", "body", "context", "faults", "name", "node_ms",
+        "_gateway", "_received", "_respond", "_started_at", "body", "caller", "context", "faults", "name",
         "operation", "plan", "protocol", "replans", "reply", "request_id",
     )  # fmt: skip
 
@@ -93,7 +99,7 @@ class RequestHandler:
         self.body: dict[str, Any] = _NO_BODY
         self.replans = 0  # how often the plan turned out to be stale
         self.faults: tuple[str, ...] = ()  # the kinds of the injected faults that have hit it
-        self.node_ms = 0  # the time that the replying storage node says it spent on a `Single`
+        self.caller: Principal | None = None  # known before the body is
 
     def make_plan(self) -> Plan:
         """Authorize the request and return its plan, by this router's current catalog. Raises ApiError."""
@@ -128,7 +134,6 @@ class RequestHandler:
             else:
                 self.fail(result)
             return
-        self.node_ms = result.node_ms
         try:
             body = self.reply(result)
         except ApiError as error:
@@ -158,35 +163,9 @@ class RequestHandler:
         _log.exception("request failed", extra={"request_id": self.request_id, "operation": self.name})
         self.fail(internal())
 
-    def _log_fields(self, status: int, error: str, seconds: float) -> dict[str, object]:
-        """Return the fields of a slow request's log line.
-
-        Time not spent on the replying node went to retries, waiting for a leader, or queueing in this process.
-        """
-        fields: dict[str, object] = {
-            "request_id": self.request_id,
-            "operation": self.name,
-            "table": self._table(),
-            "status": status,
-            "error": error,
-            "seconds": round(seconds, 3),
-            "replans": self.replans,
-        }
-        if self._received.waited:
-            fields["waited_seconds"] = round(self._received.waited, 3)
-        if self.node_ms:
-            fields["node_seconds"] = self.node_ms / 1000
-            fields["elsewhere_seconds"] = round(seconds - self.node_ms / 1000, 3)
-        return fields
-
     def _is_valid(self) -> bool:
         """Return whether the request names an operation, and its body has passed that operation's shape."""
         return self.context is not self._gateway.base_context
-
-    def _table(self) -> str:
-        """Return the request's TableName, or "" if it has none or that is not a string."""
-        name = self.body.get("TableName", "")
-        return name if type(name) is str else ""
 
     def _answer(self, answer: HttpResponse, error: str, message: str = "") -> None:
         """Report the finished request and send its response. `error` is the error's type, or "" for success."""
@@ -195,35 +174,62 @@ class RequestHandler:
         received = self._received
         if received.waited or received.has_left:  # only these requests have a deadline of their own
             gateway.executor.clients.pop(self.request_id, None)
-        gateway.observer.answered(self.name, self._table(), answer.status, error, seconds + received.waited)
-        # Time for which the operation held its answer on purpose does not make the request slow.
-        if seconds >= gateway.slow_threshold_s and seconds - self.context.held_s >= gateway.slow_threshold_s:
-            gateway.slow_log.add(self._started_at + seconds, partial(self._log_fields, answer.status, error, seconds))
-        if gateway.feed.watched:
-            self._add_to_feed(answer, error, message, seconds + received.waited)
+        table = self.body.get("TableName", "")
+        total_s = seconds + received.waited
+        gateway.observer.answered(self.name, table if type(table) is str else "", answer.status, error, total_s)
+        if error or total_s >= gateway.slow_s or gateway.trails or gateway.feed.watched:
+            self._record(answer.status, error, message, seconds)
         if gateway.usage.watched and self._is_valid():
             record_usage(gateway.usage, self.operation, self.body, self.context, error)
         self._respond(answer)
 
-    def _add_to_feed(self, answer: HttpResponse, error: str, message: str, seconds: float) -> None:
-        feed, operation = self._gateway.feed, self.operation if self._is_valid() else None
-        parts = (
-            tapped_parts(operation, self.body, self.context, error, values=feed.captures_values) if operation else ()
-        )
-        record = request_feed.RequestRecord(
+    def _record(self, status: int, error: str, message: str, seconds: float) -> None:
+        """Take the request's trail, and add the request to the history if it was slow or failed, and to the feed."""
+        gateway, received, held_s = self._gateway, self._received, self.context.held_s
+        trail = gateway.trails.pop(self.request_id, None)
+        # Time for which the operation held its answer on purpose does not make the request slow.
+        is_slow = seconds + received.waited - held_s >= gateway.slow_s
+        if not (is_slow or error or gateway.feed.watched):
+            return
+        is_shed = received.is_refused or error in _THROTTLES
+        record = self._description(status, error, message, seconds, is_brief=is_shed and not gateway.feed.watched)
+        if is_slow or error:
+            trail = trail or CallTrail()
+            record = replace(
+                record,
+                is_slow=is_slow,
+                timing=timing_of(trail, seconds, received.waited, held_s),
+                nodes=tuple(attempts_of(trail, gateway.executor.topology)) if trail.steps else (),
+                attempts_omitted=trail.omitted,
+            )
+            gateway.history.add(record, self._started_at + seconds, is_shed=is_shed)
+        if gateway.feed.watched:
+            gateway.feed.add(record, record.weight)
+
+    def _description(
+        self, status: int, error: str, message: str, seconds: float, *, is_brief: bool
+    ) -> request_feed.RequestRecord:
+        """Return the request's record. A brief one has no parts, so that shedding a request stays cheap."""
+        operation, values = self.operation if self._is_valid() else None, self._gateway.feed.captures_values
+        parts: tuple[request_feed.RequestPart, ...] = ()
+        if operation is not None and not is_brief:
+            parts = described_parts(operation, self.body, self.context, error, values=values)
+        return request_feed.RequestRecord(
             time=self._gateway.clock.wall(),
             operation=self.name,
             table=tables_of(operation, self.body),
-            status=answer.status,
+            status=status,
             error=error,
             message=shortened(message),
-            milliseconds=round(seconds * 1000, 3),
+            milliseconds=round((seconds + self._received.waited) * 1000, 3),
             request_id=self.request_id,
             attempt=attempt_of(self._received.headers),
             faults=self.faults,
             parts=parts,
+            has_units=isinstance(self.context.executor, CallTap),
+            user=self.caller.user if self.caller else "",
+            replans=self.replans,
         )
-        feed.add(record, record.weight)
 
 
 class InternalRequestHandler(RequestHandler):

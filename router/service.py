@@ -37,9 +37,11 @@ from trizone.router.access.guard import Guard
 from trizone.router.admin.command_routes import command_routes
 from trizone.router.admin.dax_route import cache_user, dax_route
 from trizone.router.admin.hot_keys import HotKeyReader
+from trizone.router.admin.kept_routes import kept_routes
 from trizone.router.admin.policy_watch import watch_policies
 from trizone.router.admin.process_routes import process_routes
 from trizone.router.admin.reachability import Reachability
+from trizone.router.admin.request_history import RequestHistory
 from trizone.router.admin.routes import AdminRoute
 from trizone.router.admin.status_page import status_routes
 from trizone.router.admin.trigger_route import trigger_route
@@ -170,7 +172,9 @@ class Router:
         of_operators += process_routes(settings, transport, self.catalog, metrics)
         if add_followers is not None:
             of_operators = [route.after(partial(add_followers, False)) for route in of_operators]
-        routes = (self.faults.route, self.hot_keys.route, trigger_route(self.triggers), *of_operators)
+        self.history = RequestHistory(self.executor.trails, settings.slow_request_seconds)
+        kept = kept_routes(settings, transport, self._record, self.guard, self.history.kept)
+        routes = (self.faults.route, self.hot_keys.route, trigger_route(self.triggers), *of_operators, *kept)
         keeps_root = image_start in ("", PLAIN) and settings.root_status == 200
         self._gateway = Gateway(
             apis,
@@ -178,6 +182,7 @@ class Router:
             guard=self.guard,
             observer=self.requests,
             faults=self.faults,
+            history=self.history,
             admin_routes=(*routes, dax_route(context, self.guard), AdminRoute(traffic.PATH, self._traffic.serve)),
             amend_plain=partial(health_answer, keeps_root=keeps_root) if image_start or not keeps_root else None,
         )

@@ -41,7 +41,7 @@ GROUPS = {
     },
     "Test an application": {
         "run": "run a command, such as your tests, against a temporary server",
-        "requests": "show requests as they are answered, until Ctrl-C",
+        "requests": "watch requests, or explain slow and failed ones",
         "fault": "inject faults into a running cluster",
         "scenario": "run your program through a timeline of faults",
         "throttling": "show or change whether DynamoDB's throughput limits apply",

@@ -37,3 +37,8 @@ class Principal(NamedTuple):
     access_key: str
     account: Account | None
     metadata: ConditionContext
+
+    @property
+    def user(self) -> str:
+        """The user's name, or "" if authentication failed."""
+        return self.account.name if self.account else ""

@@ -10,7 +10,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.cost import read_size
 from trizone.cluster.monitoring.request_feed import RequestPart
 from trizone.cluster.monitoring.slow_log import SlowLog
-from trizone.cluster.monitoring.usage_feed import UsageFeed, UsageRecord
+from trizone.cluster.monitoring.usage_feed import TableAccess, UsageFeed, UsageRecord
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
@@ -91,17 +91,25 @@ def record_usage(
     feed.record(UsageRecord(context.clock.wall(), [each for _, each in accesses]), [table for table, _ in accesses])
 
 
-def tapped_parts(
+def described_parts(
     operation: Operation, body: dict[str, Any], context: RequestContext, error: str, *, values: bool
 ) -> tuple[RequestPart, ...]:
-    """Describe an answered request for the request feed, if its calls were tapped. It never raises."""
-    if not isinstance(tap := context.executor, CallTap):
+    """Describe what an answered request asked of items, with its units if its calls were tapped. It never raises."""
+    if operation.spec.members is None:
         return ()
     from trizone.router.admin.request_parts import parts_of_request
-    from trizone.router.admin.table_accesses import accesses_of
 
     try:
-        accesses = accesses_of(operation, body, tap.replies, tap.topology, has_failed=bool(error), with_keys=False)
-        return tuple(parts_of_request(operation, body, (each for _, each in accesses), tap.topology, values=values))
+        accesses = _tapped_accesses(operation, body, context.executor, error)
+        return tuple(parts_of_request(operation, body, accesses, context.executor.topology, values=values))
     except Exception:  # The request is malformed. The exception may quote a value, so it is not logged.
         return ()
+
+
+def _tapped_accesses(operation: Operation, body: dict[str, Any], tap: CallRunner, error: str) -> list[TableAccess]:
+    if not isinstance(tap, CallTap):
+        return []
+    from trizone.router.admin.table_accesses import accesses_of
+
+    accesses = accesses_of(operation, body, tap.replies, tap.topology, has_failed=bool(error), with_keys=False)
+    return [each for _, each in accesses]

@@ -163,7 +163,8 @@ class Coordinator:
         The operation id keeps the executor's retries from counting twice.
         """
         operation_id = int.from_bytes(self._context.random.bytes(8), "big") or 1
-        return conflicting_row(await self._executor.call(ledger_call(table, write, operation_id)))
+        call = ledger_call(table, write, operation_id, self._context.request_id)
+        return conflicting_row(await self._executor.call(call))
 
     async def _run_in_partition(self, part: Part[TransactionAction]) -> Done | Replayed:
         """Run a transaction of one part as a single atomic write, without intents. Raises ApiError."""
@@ -251,7 +252,8 @@ class Coordinator:
         row = (identity.transaction, attempt, identity.payload, self._items, sizes, self._now_ms())
         if await self._write_once(table, ledger.first_commit(*row)) is None:
             return None
-        return conflicting_row(await self._executor.call(ledger_call(table, ledger.commit(*row))))
+        call = ledger_call(table, ledger.commit(*row), request_id=self._context.request_id)
+        return conflicting_row(await self._executor.call(call))
 
     async def _finish(self, attempt: bytes, items: Sequence[ItemLocation]) -> None:
         """Send the commit to every part, again after any error. Raises ApiError after `FINISH_TIMEOUT_S`."""
@@ -314,7 +316,8 @@ class Coordinator:
         return Replayed(row.sizes)
 
     async def _read_row(self, table: Table) -> Row | None:
-        reply = await self._executor.call(ledger_call(table, ledger.look(self._identity.transaction)))
+        look = ledger.look(self._identity.transaction)
+        reply = await self._executor.call(ledger_call(table, look, request_id=self._context.request_id))
         return row_of(reply.item.item)
 
     # --- the ledger ---

@@ -23,7 +23,7 @@ async def with_unique_invocation(context: RequestContext) -> RequestContext:
     name = blake2b(context.request_id.encode(), digest_size=16).digest()
     update = ledger.first_attempt(key, name, now_ms) if context.tag else ledger.later_attempt(key, now_ms)
     once = int.from_bytes(name[:8], "big") or 1  # also when the request is planned again
-    reply = await context.executor.call(ledger.ledger_call(table, update, once))
+    reply = await context.executor.call(ledger.ledger_call(table, update, once, context.request_id))
     row = ledger.conflicting_row(reply) or ledger.row_of(reply.write.attributes)
     return context.with_invocation_id(row.payload.hex()) if row and row.payload else context
 

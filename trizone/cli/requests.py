@@ -1,4 +1,4 @@
-"""`trizone requests`: polls routers for their latest requests, and prints them."""
+"""`trizone requests`: prints the routers' requests as they are answered, or the slow and failed ones that they keep."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ import msgspec
 
 from trizone.client import client_for
 from trizone.client.target import add_target, parse_endpoint
+from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.cluster.monitoring.request_feed import PATH, FeedCursors, FeedPage, RequestRecord
-from trizone.errors import ClientError
+from trizone.errors import ClientError, CommandError
 from trizone.local.arguments import Parser
 from trizone.local.terminal import counted, printable
 
@@ -22,17 +23,69 @@ if TYPE_CHECKING:
     from trizone.client.router_client import RouterClient
 
 POLL_INTERVAL_S = 0.2
+NODES_LISTED = 3
 _LINE = "{:<12}  {:<22}  {:<24}  {:>6}  {:>8}  {}"
+_HEADINGS = ("time", "operation", "table", "status", "ms", "error")
 
 
 def define_requests(requests: Parser) -> None:
     """Define `trizone requests`."""
+    kept = requests.add_mutually_exclusive_group()
+    kept.add_argument("--id", metavar="ID", type=_request_id, help="explain the slow or failed request with this id")
+    kept.add_argument("--slow", action="store_true", help="list the recent slow requests, and end")
+    kept.add_argument("--recent", action="store_true", help="list the recent slow and failed requests, and end")
     requests.add_argument("--table", metavar="NAME", help="show only the requests to this table (default: all)")
     requests.add_argument("--errors", action="store_true", help="show only the requests that failed")
-    requests.add_argument("--verbose", action="store_true", help="add keys, expressions, units, attempts and faults")
+    requests.add_argument("--verbose", action="store_true", help="add users, keys, expressions, units and attempts")
     requests.add_argument("--json", action="store_true", help="print each request as a JSON object, with all details")
     add_target(requests, url=parse_endpoint)
-    requests.set_defaults(run=_watch)
+    requests.set_defaults(run=_run)
+
+
+def _request_id(text: str) -> str:
+    if not 0 < len(text.strip()) <= 200:
+        raise argparse.ArgumentTypeError("give the x-amzn-RequestId of a response")
+    return text.strip()
+
+
+def _run(arguments: argparse.Namespace) -> None:
+    if arguments.id or arguments.slow or arguments.recent:
+        _show_kept(arguments)
+    else:
+        _watch(arguments)
+
+
+def _show_kept(arguments: argparse.Namespace) -> None:
+    """Print the kept requests of all routers. Raises ClientError, and CommandError if none has the wanted id."""
+    from trizone.client.kept_records import kept_requests  # late, so that --help is quick
+
+    query = KeptQuery(arguments.id or "", arguments.table or "", arguments.slow, arguments.errors)
+    records, problems = kept_requests(client_for(arguments).routers, query)
+    for problem in problems:
+        print(printable(problem), file=sys.stderr)
+    if not records and arguments.id:
+        raise CommandError(
+            f"No router that answered has the request {printable(arguments.id)}. "
+            "Routers keep only their latest slow and failed requests, until they restart.",
+            code=1,
+        )
+    if not records:
+        print("No such requests are kept.", file=sys.stderr)
+    elif not arguments.json:
+        print(f"{'date':<10} {_LINE.format(*_HEADINGS)}")
+    for record in records:
+        if arguments.json:
+            print(json.dumps(msgspec.to_builtins(record)))
+            continue
+        print(f"{_local_time(record).date()} {line_of(record)}")
+        summary = [f"time: {record.timing}", *map(str, record.nodes[:NODES_LISTED])]
+        _print_indented([f"request {record.request_id}"])
+        _print_indented(record.details() if arguments.verbose or arguments.id else summary)
+
+
+def _print_indented(lines: list[str]) -> None:
+    for line in lines:
+        print(f"    {printable(line)}")
 
 
 class Watcher:
@@ -71,20 +124,23 @@ def _watch(arguments: argparse.Namespace) -> NoReturn:
     watchers = [Watcher(router) for router in client_for(arguments).routers]
     print("Watching requests; Ctrl-C stops.", file=sys.stderr)
     if not arguments.json:
-        print(_LINE.format("time", "operation", "table", "status", "ms", "error"))
+        print(_LINE.format(*_HEADINGS))
     while True:
         sys.stdout.flush()
         time.sleep(POLL_INTERVAL_S)
         for record in sorted((each for watcher in watchers for each in watcher.poll()), key=lambda each: each.time):
             if record.matches(arguments.table, errors=arguments.errors):
                 print(json.dumps(msgspec.to_builtins(record)) if arguments.json else line_of(record))
-                for line in record.details() if arguments.verbose and not arguments.json else ():
-                    print(f"    {printable(line)}")
+                _print_indented(record.details() if arguments.verbose and not arguments.json else [])
+
+
+def _local_time(record: RequestRecord) -> datetime:
+    return datetime.fromtimestamp(record.time, UTC).astimezone()
 
 
 def line_of(record: RequestRecord) -> str:
     """Format a request as one line in local time, with the client's control characters escaped."""
-    moment = datetime.fromtimestamp(record.time, UTC).astimezone().time().isoformat("milliseconds")
+    moment = _local_time(record).time().isoformat("milliseconds")
     error = f"{record.error}: {record.message}" if record.message else record.error
     cells = (record.operation or "-", record.table or "-", str(record.status), f"{record.milliseconds:.1f}", error)
     return _LINE.format(moment, *map(printable, cells)).rstrip()

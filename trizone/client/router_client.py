@@ -20,6 +20,7 @@ from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.faults.model import FaultError, FaultStatus, fault_from
 from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
 from trizone.cluster.monitoring.hot_keys import HotKeys
+from trizone.cluster.monitoring.kept_requests import PATH as KEPT_PATH
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
 from trizone.dynamo.strict import StrictRule, rules_in_force
 from trizone.errors import AccessError, ClientError, NoRouterError, RefusedError, UnreachableError
@@ -39,9 +40,9 @@ class RouterClient(DynamoClient):
     headers: Mapping[str, str] = {}
     """Those of the last response from an admin route or `probe`, with names in lower case."""
 
-    def probe(self) -> Endpoint:
+    def probe(self, timeout_s: float = TIMEOUT_S) -> Endpoint:
         """Return the endpoint, with the scheme that it answers."""
-        self._request("GET", "/", b"", TIMEOUT_S)
+        self._request("GET", "/", b"", timeout_s)
         return self.endpoint
 
     def check_cluster(self, cluster_id: str) -> None:
@@ -152,6 +153,8 @@ def _refusal(endpoint: Endpoint, path: str, error: ApiError) -> ClientError:
         return RefusedError(
             "Nothing was changed: this is not a test server. Start one with trizone up --single-process."
         )
+    if path.startswith(KEPT_PATH) and error.status == 404:
+        return RefusedError(f"The server at {endpoint} is too old to keep requests, or is not a Trizone router.")
     if is_command and error.status == 404:
         return RefusedError(
             f"The server at {endpoint} is too old for this command, or is not a Trizone router; "

@@ -118,9 +118,10 @@ def ledger_call(
     table: Table,
     operation: storage_pb2.Get | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete,
     operation_id: int = 0,
+    request_id: str = "",
 ) -> Call:
     """The call that carries one of the operations below to its partition."""
-    return Call(table, operation.key, operation, operation_id)
+    return Call(table, operation.key, operation, operation_id, for_request=request_id)
 
 
 # --- operations ---

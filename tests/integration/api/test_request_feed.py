@@ -2,6 +2,7 @@
 
 import json
 import logging
+import re
 from contextlib import closing, suppress
 
 import msgspec
@@ -11,9 +12,12 @@ from tests.integration.console.samples import key, new_table
 from tests.integration.threaded_services import ThreadedServices
 from trizone import Cluster
 from trizone.cli.requests import Watcher
+from trizone.client.cluster_client import ClusterClient
+from trizone.client.kept_records import kept_requests, kept_requests_report
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.cluster.monitoring import traffic, usage_feed
+from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.console.model import forms
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
@@ -211,3 +215,19 @@ def test_an_injected_error_and_its_retry_are_marked(trizone_cluster, trizone_cli
     trizone_client.list_tables()
     server, throttled, other, *latencies = (new - old for new, old in zip(totals(), before, strict=True))
     assert (server, throttled, other, sum(latencies)) == (0, 1, 0, 2)
+
+
+def test_kept_requests_follow_the_rules_of_the_feed(client_of, api):
+    with pytest.raises(ApiError):
+        api.call("PutItem", TableName="one", Item=key("secret"), ConditionExpression="attribute_exists(absent)")
+    query = KeptQuery(table="one", errors=True, limit=1)
+    (whole,), problems = kept_requests([client_of("onetable")], query)
+    assert (whole.user, whole.error, problems) == ("root", "ConditionalCheckFailedException", [])
+    assert ("secret" in whole.parts[0].keys[0], whole.nodes[-1].outcome) == (True, "answered with an error")
+    (hidden,), _ = kept_requests([client_of("nothing")], query)
+    assert (hidden.request_id, hidden.nodes, hidden.message) == (whole.request_id, whole.nodes, "")
+    report = kept_requests_report(ClusterClient(api.endpoint, api.variables))
+    assert whole.request_id in json.dumps(report)
+    assert not re.search("secret|absent", json.dumps(report) + str(hidden))
+    with pytest.raises(AccessError):
+        kept_requests([client_of("outsider")], query)

@@ -11,9 +11,12 @@ from tests.support.builders.router import request_context
 from tests.support.fakes.router_plans import PlanCatalog
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.requests.trails import CallTrails
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.router.access.permissions import on_table
+from trizone.router.admin.request_history import RequestHistory
 from trizone.router.api import OperationSpec, operations_by_name
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.apis.registry import APIS
@@ -64,7 +67,10 @@ def gateway_of(apis=APIS, *, observer=None, admin_routes=(), **context) -> Gatew
     transport = MemoryTransport(MemoryNetwork())
     agent = FaultAgent(built.settings, transport)
     faults = RouterFaults(agent, built.catalog, built.executor, operations_by_name(apis), built.clock, transport)
-    return Gateway(apis, built, observer=observer or RequestMetrics(), faults=faults, admin_routes=admin_routes)
+    trails = built.executor.trails if isinstance(built.executor, Executor) else CallTrails()
+    history = RequestHistory(trails, built.settings.slow_request_seconds)
+    observer = observer or RequestMetrics()
+    return Gateway(apis, built, observer=observer, faults=faults, history=history, admin_routes=admin_routes)
 
 
 class NoNodes:

@@ -255,7 +255,7 @@ def test_an_unforeseen_exception_is_a_500_that_tells_nothing_and_is_logged(caplo
     assert answer.status == 500
     assert answer.json["__type"] == "com.amazonaws.dynamodb.v20120810#InternalServerError"
     assert "secret" not in answer.body.decode()
-    (record,) = caplog.records
+    (record,) = [each for each in caplog.records if each.exc_info]
     assert record.__dict__["request_id"] == answer.headers["x-amzn-requestid"]
 
 
@@ -404,18 +404,6 @@ def test_without_invocation_id_it_is_the_requests_own_and_stays() -> None:
     first, second, again = operation_ids(invocation_id="")
     assert first == again != second
     assert operation_ids(invocation_id="", request_id="S")[0] != first
-
-
-def test_a_slow_request_is_told_of_with_where_its_time_went(caplog: pytest.LogCaptureFixture) -> None:
-    front = Front(single(lambda _: b"{}"), settings=RouterSettings(cluster_id="any", slow_request_seconds=1.0))
-    for seconds, node_ms in ((0.9, 0), (2.5, 1_500)):
-        front.client.send(post(SCAN, "1.1", X_Amz_Target="DynamoDB_20120810.Scan"))
-        front.clock.now += seconds
-        front.executor.done[-1](storage_pb2.Reply(node_ms=node_ms))
-    (told,) = [vars(record) for record in caplog.records if record.msg == "a request was slow"]
-    assert (told["operation"], told["table"], told["seconds"]) == ("Scan", "abc", 2.5)
-    assert (told["node_seconds"], told["elsewhere_seconds"]) == (1.5, 1.0)
-    assert told["request_id"] == front.client.answers()[-1].headers["x-amzn-requestid"]
 
 
 def test_the_time_for_which_an_answer_is_held_on_purpose_is_not_slow(caplog: pytest.LogCaptureFixture) -> None:

@@ -99,6 +99,16 @@ async def node_reports(transport: Transport, cluster_id: str, addresses: Collect
     return [node_pb2.Report.FromString(answer) for answer in answers.values()]
 
 
+async def connected_routers(
+    transport: Transport, cluster_id: str, auto_admins: Sequence[str]
+) -> list[common_pb2.RouterRecord] | None:
+    """Return the routers that follow the catalog of auto-admin's leader, or None if no member leads."""
+    request = admin_pb2.StatusRequest(cluster_id=cluster_id).SerializeToString()
+    answers = await _call_all(transport, auto_admins, "Admin/Status", request)
+    replies = map(admin_pb2.StatusReply.FromString, answers.values())
+    return next((list(reply.routers) for reply in replies if reply.member.serving), None)
+
+
 def _newest(catalogs: Iterable[common_pb2.CatalogUpdate]) -> common_pb2.CatalogUpdate:
     return max(catalogs, key=lambda catalog: (catalog.epoch, catalog.version), default=common_pb2.CatalogUpdate())
 

@@ -3,17 +3,36 @@
 from __future__ import annotations
 
 import logging
+import re
 import sys
 from contextvars import ContextVar
 from datetime import UTC, datetime
+from urllib.parse import quote
 
 import msgspec
 
 request_id: ContextVar[str] = ContextVar("request_id", default="")
 """x-amzn-requestid of the request that is being worked on; empty outside of one."""
 
+WORD_LENGTH_MAX = 400
+_LIKE_A_TIME = re.compile(r"(?<=[\r\n])(?=[0-9])")
+
 # A LogRecord's standard attributes. All others came through `extra` and are logged.
 _OWN_MEMBERS = frozenset(vars(logging.LogRecord("", 0, "", 0, "", (), None))) | {"message", "asctime", "taskName"}
+
+
+def log_word(text: str) -> str:
+    """Return a client's text as one word of bounded length, which cannot pass for another field or line.
+
+    Names and ARNs stay as they are. Spaces, quotes, `=` and all but printable ASCII are percent-encoded.
+    """
+    word = quote(text[: WORD_LENGTH_MAX + 1], safe=":/,@*+[]", errors="backslashreplace")
+    return word if len(word) <= WORD_LENGTH_MAX else word[:WORD_LENGTH_MAX] + "..."
+
+
+def _on_one_line(text: str) -> str:
+    """Escape line breaks and other invisible characters, since a message may quote a client."""
+    return text if text.isprintable() else "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)
 
 
 def _members(record: logging.LogRecord) -> dict[str, object]:
@@ -62,7 +81,9 @@ class ConsoleFormatter(logging.Formatter):
         """The line."""
         members = "".join(f" {name}={value}" for name, value in _members(record).items())
         line = f"{_time(record)} {record.levelname.lower():7} {self._service} {record.getMessage()}{members}"
-        return f"{line}\n{self.formatException(record.exc_info)}" if record.exc_info else line
+        if not record.exc_info:
+            return _on_one_line(line)
+        return f"{_on_one_line(line)}\n{_LIKE_A_TIME.sub(' ', self.formatException(record.exc_info))}"
 
 
 def configure_logging(format: str, level: str, service: str) -> None:  # noqa: A002

@@ -10,19 +10,40 @@ from typing import Final
 LINES_PER_SECOND: Final = 5
 
 
+class LineLimit:
+    """Admits `burst` lines at once, and `LINES_PER_SECOND` in the long run. `omitted` counts all others."""
+
+    def __init__(self, burst: int = LINES_PER_SECOND) -> None:
+        self.omitted = 0
+        self._burst = self._room = burst
+        self._second = self._reported = 0
+
+    def admits(self, now: float) -> bool:
+        """Return whether a line may be written at the boottime `now`, and count it either way."""
+        if int(now) > self._second:
+            self._room = min(self._burst, self._room + (int(now) - self._second) * LINES_PER_SECOND)
+            self._second = int(now)
+        if not self._room:
+            self.omitted += 1
+            return False
+        self._room -= 1
+        return True
+
+    def take_unreported(self) -> int:
+        """Return the number of lines omitted since the last call."""
+        unreported, self._reported = self.omitted - self._reported, self.omitted
+        return unreported
+
+
 class SlowLog:
     """A line that follows omitted ones tells their number. With a `failure`, it logs that and the current exception."""
 
-    def __init__(self, log: logging.Logger, failure: str = "") -> None:
-        self._write = partial(log.exception, failure) if failure else partial(log.warning, "a request was slow")
-        self._second = self._lines = self._omitted = 0
+    def __init__(self, log: logging.Logger, failure: str = "", *, warning: str = "a request was slow") -> None:
+        self.limit = LineLimit()
+        self._write = partial(log.exception, failure) if failure else partial(log.warning, warning)
 
     def add(self, now: float, describe: Callable[[], dict[str, object]]) -> None:
         """Log one request at the boottime `now`, or count it as omitted."""
-        if int(now) != self._second:
-            self._second, self._lines = int(now), 0
-        if self._lines >= LINES_PER_SECOND:
-            self._omitted += 1
-            return
-        omitted, self._omitted, self._lines = self._omitted, 0, self._lines + 1
-        self._write(extra=describe() | ({"omitted": omitted} if omitted else {}))
+        if self.limit.admits(now):
+            omitted = self.limit.take_unreported()
+            self._write(extra=describe() | ({"omitted": omitted} if omitted else {}))

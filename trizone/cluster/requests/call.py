@@ -70,6 +70,7 @@ class Call(msgspec.Struct):
     `any_replica`: an eventually consistent read, which any replica may answer. `operation_id` is 0 for reads.
     `request_id` is the HTTP request's, for logs. `brief`: the reply may lack index units, item collection sizes and
     `charged_size`. `tag` is not 0 for an SDK's first attempt, and tells it from others with the same operation id.
+    `for_request` names the HTTP request whose trail gets a call without a `request_id`. It is not sent.
     """
 
     table: Table
@@ -82,6 +83,7 @@ class Call(msgspec.Struct):
     partition: int = 0
     brief: bool = False
     tag: int = 0
+    for_request: str = ""
 
     @classmethod
     def to(

@@ -18,23 +18,16 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import Protocol, TypeAlias
 
-from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
+from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.failures import is_corruption
 from trizone.cluster.features import Feature
 from trizone.cluster.key_range import Split
 from trizone.cluster.net.transport import Transport
-from trizone.cluster.requests.call import (
-    Call,
-    PartitionSplitError,
-    StalePlanError,
-    ends_transaction,
-    is_client_read,
-    reads_changes,
-)
+from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError, ends_transaction, is_client_read
 from trizone.cluster.requests.deadlines import ClientDeadlines, out_of_time
 from trizone.cluster.requests.groups import replies_to_group
 from trizone.cluster.requests.lane import Lane
-from trizone.cluster.requests.partition_map import PartitionMap
+from trizone.cluster.requests.partition_map import PartitionMap, is_superseded, named_by
 from trizone.cluster.requests.pending import PendingRequest
 from trizone.cluster.requests.retry_budget import RetryBudget
 from trizone.cluster.requests.routing import (
@@ -48,14 +41,10 @@ from trizone.cluster.requests.routing import (
     after_break,
     after_refusal,
 )
+from trizone.cluster.requests.trails import NOTED_CALL_S, AttemptOutcome, CallTrails, refusal_outcome
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.errors import (
-    ApiError,
-    corrupt,
-    overloaded,
-    unavailable,
-)
+from trizone.dynamo.errors import ApiError, corrupt, overloaded, unavailable
 
 TICK_INTERVAL_S = 0.020
 """Seconds between checks for ended backoffs and silent nodes while requests are outstanding."""
@@ -131,6 +120,7 @@ class Executor:
         self._outstanding_max = outstanding_max
         self.clients = ClientDeadlines()
         self.retries = RetryBudget()
+        self.trails = CallTrails()
         self._routes = Routes()
         self._map = PartitionMap()
         self._lanes: dict[int, Lane] = {}  # by node
@@ -166,18 +156,18 @@ class Executor:
             return
         topology = self.topology if self._map.splits else self._catalog.topology  # saves a call on the hot path
         try:
-            partition = _named(topology, call) if call.partition else topology.partition_for(call.table.id, call.key)
+            partition = named_by(topology, call) if call.partition else topology.partition_for(call.table.id, call.key)
         except LookupError:
             partition = _NO_PARTITION
         now = self._clock.boottime()
-        request = PendingRequest(call, done, now + self._request_time, partition)
+        request = PendingRequest(call, done, now + self._request_time, partition, now)
         self._outstanding += 1
         if self._timer is None:
             self._start_timer()
         if self.clients:
             request.deadline = self.clients.of(call, request.deadline)
         if request.deadline <= now:
-            self._finish(request, out_of_time(request))
+            self._fail(request, out_of_time(request))
         elif partition is _NO_PARTITION:
             self._without_partition(request)
         else:
@@ -230,7 +220,7 @@ class Executor:
         if self._refreshing is not None:
             self._refreshing.cancel()
         for request in requests:
-            self._finish(request, unavailable(_SHUTTING_DOWN))
+            self._fail(request, unavailable(_SHUTTING_DOWN))
 
     # --- sending ---
 
@@ -246,6 +236,7 @@ class Executor:
             request.epoch = self._routes.epoch(partition.id)
         lane = self._lanes.get(node) or self._open_lane(node)
         if lane is None:
+            self.trails.attempt_ended(request, node, AttemptOutcome.NOT_SENT, now)
             self._routes.suspect(node, now)
             self._carry_out(request, after_break(self._routes, partition, node, request, now))
             return
@@ -279,13 +270,13 @@ class Executor:
             return
         call, topology = request.call, self.topology
         try:
-            partition = _named(topology, call) if call.partition else topology.partition_for(call.table.id, call.key)
+            partition = named_by(topology, call) if call.partition else topology.partition_for(call.table.id, call.key)
         except LookupError:
             self._without_partition(request)
             return
         if partition.id != request.partition.id:
             if request.partition is not _NO_PARTITION and not call.follows_key:
-                self._finish(request, PartitionSplitError())
+                self._fail(request, PartitionSplitError())
                 return
             node = request.epoch = 0
         request.partition = partition
@@ -293,15 +284,16 @@ class Executor:
         if 0 < request.call.leader_until <= now:
             request.call.prefer_leader(0)
             request.epoch = 0
+        request.resent_at = now
         self._send(request, node, now)
 
     def _without_partition(self, request: PendingRequest) -> None:
         """Fail a request whose table is gone or whose partition has split. Otherwise wait for a newer catalog."""
         call, topology = request.call, self.topology
         if topology.table(call.table.id) is None:
-            self._finish(request, StalePlanError())
-        elif _is_superseded(topology, call):
-            self._finish(request, PartitionSplitError())
+            self._fail(request, StalePlanError())
+        elif is_superseded(topology, call):
+            self._fail(request, PartitionSplitError())
         else:
             self._carry_out(request, AwaitCatalog(0))
 
@@ -318,6 +310,7 @@ class Executor:
             else:
                 answered.append((pop(reply.id, None), reply))
         lane.answered()  # first, so that the node works on the held writes while clients get their responses
+        slow_before = lane.heard_at - NOTED_CALL_S
         for request, reply in answered:
             if request is None or request.done is None:
                 continue  # already timed out
@@ -329,19 +322,24 @@ class Executor:
                 self._routes.learn(request.partition.id, lane.node)
                 if request.hops or request.pauses:
                     self.retries.refill(request.partition.id)
-            # Any kind of call can meet damage, and a caller that expects no failure would see an empty result.
-            self._finish(request, corrupt() if result == "failure" and is_corruption(reply.failure) else reply)
+            if result == "failure" or request.attempts or request.started_at < slow_before:
+                self.trails.call_answered(request, reply, self._clock.boottime())
+                # Any kind of call can meet damage, and a caller that expects no failure would see an empty result.
+                self._finish(request, corrupt() if result == "failure" and is_corruption(reply.failure) else reply)
+            else:
+                self._finish(request, reply)
 
     def _refused(self, request: PendingRequest, node: int, refusal: common_pb2.Refusal) -> None:
         """Learn any split that the refusal reports, and retry or fail the request."""
+        now = self._clock.boottime()
+        self.trails.attempt_ended(request, node, refusal_outcome(refusal), now)
         if refusal.HasField("split"):
             self._map.learn(request.partition.id, Split(refusal.split.cut, refusal.split.left, refusal.split.right))
         elif refusal.reason == refusal.OUT_OF_RANGE and not request.call.follows_key:
-            self._finish(request, PartitionSplitError())  # it was planned before a split and submitted after it
+            self._fail(request, PartitionSplitError())  # it was planned before a split and submitted after it
             return
-        now = self._clock.boottime()
         if refusal.reason == refusal.DEADLINE and request.deadline - now < PAUSE_MAX:
-            self._finish(request, overloaded(may_have_written=not is_client_read(request.call)))
+            self._fail(request, overloaded(may_have_written=not is_client_read(request.call)))
             return
         call = request.call
         may_have_written = ends_transaction(call) or (bool(request.hops or request.pauses) and not is_client_read(call))
@@ -354,7 +352,9 @@ class Executor:
             del self._lanes[lane.node]
         now = self._clock.boottime()
         self._routes.suspect(lane.node, now)
+        outcome = AttemptOutcome.SILENT if now - lane.heard_at >= self._silence else AttemptOutcome.DISCONNECTED
         for request in lane.take_all():
+            self.trails.attempt_ended(request, lane.node, outcome, now)
             self._carry_out(request, after_break(self._routes, request.partition, lane.node, request, now))
 
     def _carry_out(self, request: PendingRequest, decision: Next) -> None:
@@ -370,7 +370,13 @@ class Executor:
                 if self._refreshing is None:
                     self._refreshing = asyncio.create_task(self._refresh())
             case Fail(error):
-                self._finish(request, error)
+                self._fail(request, error)
+
+    def _fail(self, request: PendingRequest, error: ApiError) -> None:
+        """Finish a request that has got no reply."""
+        if request.done is not None:
+            self.trails.call_failed(request, self._clock.boottime())
+            self._finish(request, error)
 
     def _finish(self, request: PendingRequest, result: storage_pb2.Reply | ApiError) -> None:
         """Pass the result to the request's callback, unless the request has finished already."""
@@ -392,7 +398,7 @@ class Executor:
         for request, schema_version in awaiting:
             table = self._catalog.topology.table(request.call.table.id)
             if table is None or (schema_version and table.schema_version >= schema_version):
-                self._finish(request, StalePlanError())
+                self._fail(request, StalePlanError())
             else:
                 self._carry_out(request, request.again(0, is_immediate=False))
 
@@ -429,7 +435,7 @@ class Executor:
         while self._retry_heap and self._retry_heap[0][0] <= now:
             _, _, request, node = heappop(self._retry_heap)
             if request.deadline <= now:
-                self._finish(request, out_of_time(request))
+                self._fail(request, out_of_time(request))
             elif (
                 request.done is None
                 or ends_transaction(request.call)
@@ -449,28 +455,12 @@ class Executor:
         """Fail the requests whose deadline has passed, and drop state that is no longer needed."""
         for request in self._pending():
             if (self.clients.of(request.call, request.deadline) if self.clients else request.deadline) <= now:
-                self._finish(request, out_of_time(request))
+                self._fail(request, out_of_time(request))
         for lane in list(self._lanes.values()):
             lane.drop_finished()
         self.retries.forget_full(now)
+        self.trails.drop_old(now)
         self._routes.keep_only(self.topology.partition)
-
-
-def _named(topology: Topology, call: Call) -> Partition:
-    """Return the partition that the call names. Raises LookupError if it is unknown or can no longer serve the call."""
-    partition = topology.partitions[call.partition]
-    state = partition.state
-    if state is PartitionState.ACTIVE or (state is PartitionState.SEALED and reads_changes(call.operation)):
-        return partition
-    raise LookupError(f"partition {partition.id} is {state.name}")
-
-
-def _is_superseded(topology: Topology, call: Call) -> bool:
-    """Return whether the partition that the call names has split: a child, whose id is higher, owns the call's key."""
-    try:
-        return 0 < call.partition < topology.partition_for(call.table.id, call.key).id
-    except LookupError:
-        return False
 
 
 _NO_PARTITION = Partition(0, 0, b"", b"", ())

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.cluster.key_range import Split
+from trizone.cluster.requests.call import Call, reads_changes
 
 
 class RoutingView(Protocol):
@@ -46,3 +47,20 @@ class PartitionMap:
                     del self.splits[parent]
                 self._merged = merged
         return self._merged
+
+
+def named_by(topology: Topology, call: Call) -> Partition:
+    """Return the partition that the call names. Raises LookupError if it is unknown or can no longer serve the call."""
+    partition = topology.partitions[call.partition]
+    state = partition.state
+    if state is PartitionState.ACTIVE or (state is PartitionState.SEALED and reads_changes(call.operation)):
+        return partition
+    raise LookupError(f"partition {partition.id} is {state.name}")
+
+
+def is_superseded(topology: Topology, call: Call) -> bool:
+    """Return whether the partition that the call names has split: a child, whose id is higher, owns the call's key."""
+    try:
+        return 0 < call.partition < topology.partition_for(call.table.id, call.key).id
+    except LookupError:
+        return False

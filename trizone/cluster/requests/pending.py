@@ -18,6 +18,10 @@ class PendingRequest(RetryCounts, eq=False):
     done: Callable[[storage_pb2.Reply | ApiError], None] | None
     deadline: float
     partition: Partition
+    started_at: float = 0.0
     node: int = 0
     epoch: int = 0
     size: int = 0  # of the operation in bytes, once a lane has taken it
+    attempts: int = 0  # that have ended
+    waiting_s: float = 0.0  # for nodes, in those attempts
+    resent_at: float = 0.0  # 0 during the first attempt, and between two

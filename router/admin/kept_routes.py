@@ -1,0 +1,54 @@
+"""The routes on which a router hands out the records that it keeps, and names the routers that keep others."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+import msgspec
+
+from trizone.cluster.clients.survey import connected_routers
+from trizone.cluster.monitoring.kept_requests import (
+    REQUESTS_PATH,
+    ROUTERS_PATH,
+    KeptPage,
+    KeptQuery,
+    KeptRequests,
+    RouterIdentity,
+)
+from trizone.cluster.monitoring.request_feed import WATCH_ACTION
+from trizone.cluster.net.transport import Transport
+from trizone.cluster.security.sigv4 import Request
+from trizone.cluster.settings import RouterSettings
+from trizone.cluster.wire.common_pb2 import RouterRecord
+from trizone.router.access.guard import Guard
+from trizone.router.admin.routes import AdminRoute
+from trizone.router.http.messages import HttpRequest
+
+
+def kept_routes(
+    settings: RouterSettings, transport: Transport, own: RouterRecord, guard: Guard | None, kept: KeptRequests
+) -> list[AdminRoute]:
+    """Return the routes. `own` is this router's record, whose addresses are set once it listens."""
+
+    def page(received: HttpRequest, select: Callable[[KeptQuery], Sequence[object]]) -> bytes:
+        query, router = KeptQuery.from_target(received.target), _identity(own)
+        records = [] if router.tag in query.seen.split(",") else list(select(query))
+        return msgspec.json.encode(KeptPage(router, records))
+
+    async def routers(_received: HttpRequest) -> bytes:
+        records = await connected_routers(transport, settings.cluster_id, settings.auto_admins)
+        return msgspec.json.encode(None if records is None else list(map(_identity, records)))
+
+    async def requests(received: HttpRequest) -> bytes:
+        request = Request(received.method, received.target, received.headers, received.body)
+        may_read = guard.table_filter(request, received.address, received.secure) if guard else None
+        return page(received, lambda query: kept.select(query, may_read))
+
+    return [
+        AdminRoute(ROUTERS_PATH, routers, action=WATCH_ACTION),
+        AdminRoute(REQUESTS_PATH, requests, is_prefix=True, action=WATCH_ACTION),
+    ]
+
+
+def _identity(record: RouterRecord) -> RouterIdentity:
+    return RouterIdentity(record.name, record.address, record.advertised, record.pid)
