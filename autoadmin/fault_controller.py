@@ -35,6 +35,7 @@ from trizone.cluster.faults.model import (
     FaultStatus,
     check_known,
 )
+from trizone.cluster.faults.network import check_link
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Handlers, Stream
 from trizone.cluster.runtime.clock import Clock
@@ -99,14 +100,15 @@ class FaultController:
     acknowledged it within `ACKNOWLEDGE_TIMEOUT_S`, the command succeeds anyway.
 
     A restart is a kill that ends at once: `_add` publishes it, which kills the node, and then publishes its end, which
-    starts the node and waits for it.
+    starts the node and waits for it. `shares_loop` means that the whole cluster runs on this event loop.
     """
 
-    def __init__(self, cluster_id: str, clock: Clock, supervise: Supervise) -> None:
+    def __init__(self, cluster_id: str, clock: Clock, supervise: Supervise, *, shares_loop: bool = False) -> None:
         self.handlers = Handlers({messages.COMMAND: self._serve_command}, {messages.WATCH: self._serve_agent})
         self._cluster_id = cluster_id
         self._clock = clock
         self._supervise = supervise
+        self._shares_loop = shares_loop
         self._ids = count(1)
         self._active: dict[int, _FaultEntry] = {}
         self._ended: dict[int, _FaultEntry] = {}
@@ -193,7 +195,7 @@ class FaultController:
             case messages.AddFault(fault, nodes, lease):
                 self._nodes = nodes
                 add = self._add_wrong_clock if fault.kind == "wrong-clock" else self._add
-                return [await add(fault, lease)]
+                return [await add(await self._resolved(fault), lease)]
             case messages.CheckFault(fault, nodes):
                 self._nodes = nodes
                 await self._check(fault)
@@ -210,10 +212,21 @@ class FaultController:
                 await self._publish()
                 return entries
 
+    async def _resolved(self, fault: Fault) -> Fault:
+        """Return the fault with the full names of its processes. Raises FaultError if they cannot have it."""
+        if fault.kind == "slow-node" and self._shares_loop:
+            raise FaultError(
+                "The fault slow-node would stall this whole cluster, which runs in one process; use slow-disk or "
+                "freeze, or start separate processes with trizone up."
+            )
+        process, peer = [name and await self._find_process(name) for name in (fault.process, fault.peer)]
+        if process and peer:
+            check_link(process, peer, {node.name for node in self._nodes.values()})
+        return msgspec.structs.replace(fault, process=process, peer=peer)
+
     async def _check(self, fault: Fault) -> None:
-        """Raise FaultError if the fault's process is unknown, or if no supervisor can kill its node."""
-        if fault.process:
-            await self._find_process(fault.process)
+        """Raise FaultError if the fault's processes cannot have it, or if no supervisor can kill its node."""
+        await self._resolved(fault)
         if fault.kind in ("kill", "restart"):
             names = [fault.node] if fault.node else [node.name for node in self._nodes.values()]
             async with self._supervising:
@@ -283,14 +296,13 @@ class FaultController:
         return entry
 
     async def _add_wrong_clock(self, fault: Fault, lease: str) -> _FaultEntry:
-        """Add the fault under its process's full name, unless two zones would then be wrong. Raises FaultError."""
-        process = await self._find_process(str(fault.process))
+        """Add the fault, unless two zones would then be wrong. Raises FaultError."""
         async with self._shifting:
-            zone = next((node.zone for node in self._nodes.values() if node.name == process), "")
+            zone = next((node.zone for node in self._nodes.values() if node.name == fault.process), "")
             if zone and self._shifted_zone not in ("", zone):
                 await self._await_right_clocks(self._shifted_zone)
             self._shifted_zone = zone or self._shifted_zone
-            return await self._add(msgspec.structs.replace(fault, process=process), lease)
+            return await self._add(fault, lease)
 
     async def _find_process(self, wanted: str) -> str:
         """Return the full name of the one process with this name or address. Raises FaultError."""

@@ -16,6 +16,7 @@ import msgspec
 from trizone.cluster.clients.roll_call import CALL_TIMEOUT_S, report_failure
 from trizone.cluster.encryption.key_ring import key_ring_of
 from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.faults.slow_disk import SyncDelay
 from trizone.cluster.monitoring.clock_metrics import ClockMetrics
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
@@ -27,7 +28,7 @@ from trizone.cluster.process_report import METHODS, ProcessReporter
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.cpu import CpuMeter
 from trizone.cluster.runtime.ephemeral import DurabilityError, claim_folder
-from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
+from trizone.cluster.runtime.executor import ThreadExecutor
 from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
 from trizone.cluster.runtime.local_disk import LocalDisk, UnsyncedDisk
 from trizone.cluster.runtime.random_source import SystemRandom
@@ -66,12 +67,13 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         raise StartError(str(error)) from error
     record_crashes(settings.data)
     clock = AgreedClock(SystemClock())
-    disk = UnsyncedDisk() if settings.ephemeral else LocalDisk()
+    sync_delay = SyncDelay(clock, is_allowed=settings.faults == "on")
+    disk = UnsyncedDisk() if settings.ephemeral else sync_delay.disk()
     ring = key_ring_of(settings, clock, SystemRandom())
     security = security_of(settings, STORAGE_NODE, clock.calendar)
     transport = GrpcTransport(security)
     settings = msgspec.structs.replace(settings, advertise=advertised(settings.listen, settings.advertise))
-    log_executor = InlineExecutor() if settings.ephemeral else ThreadExecutor("log")
+    log_executor = sync_delay.inline_executor() if settings.ephemeral else ThreadExecutor("log")
     counts_executor = log_executor if settings.ephemeral else ThreadExecutor("counts")
     executor = ThreadExecutor("work", WORKER_THREADS)
     threads = min(SEARCH_THREADS_MAX, len(usable_cores()))
@@ -95,6 +97,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         counts_executor,
     )
     node = StorageNode(settings, seams)
+    node_faults = NodeFaults(node, sync_delay)
     registry = process_registry()
     status = StatusServer(registry, lambda: _is_ready(node), lambda: waiting_for(node))
     transport.also_serve(METHODS[STORAGE_NODE], ProcessReporter(settings, status.metrics).answer)
@@ -111,17 +114,19 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
             node.tasks.essential(identity.watch_identity(disk, data))
             disk.before_creating = lambda: _exit_if_emptied(disk, settings, security)
         running = asyncio.ensure_future(node.run())
-        await faults.start(node.time_keeper, NodeFaults(node).apply)
+        await faults.start(node.time_keeper, node_faults.apply)
         stopper = asyncio.ensure_future(stop.wait())
         with watchdog(settings.watchdog_seconds):
             await asyncio.wait((running, stopper), return_when=asyncio.FIRST_COMPLETED)
         stopper.cancel()
+        node_faults.end_slowness()
         node.stop()
         await running
     except* (IdentityError, LogError, StoreError) as failures:
         broken.append(failures)
         await _report(transport, settings, failures)
     finally:
+        node_faults.end_slowness()
         await faults.stop()
         await status.stop()
         await transport.close()

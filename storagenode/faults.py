@@ -1,4 +1,4 @@
-"""Puts injected faults into effect on a storage node: stale reads, stale indexes and a full disk.
+"""Puts injected faults into effect on a storage node: stale reads and indexes, a full or slow disk, and stalls.
 
 Users inject faults to test their applications (docs/using/faults.md). Auto-admin sends the active ones to the fault
 agent in each process, and a storage node's agent passes them to `NodeFaults.apply`.
@@ -7,12 +7,15 @@ agent in each process, and a storage node's agent passes them to `NodeFaults.app
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Callable
 from itertools import starmap
 from typing import Final
 
 from trizone.cluster.faults.messages import FaultState
 from trizone.cluster.faults.model import Fault
+from trizone.cluster.faults.slow_disk import SyncDelay
+from trizone.cluster.faults.slow_loop import LoopStalls
 from trizone.dynamo.table import Table
 from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -22,17 +25,32 @@ POLL_INTERVAL_S: Final = 0.01
 
 
 class NodeFaults:
-    """The injected faults that are in effect on one node."""
+    """The injected faults that are in effect on one node. Its disk or its log's executor comes from `sync_delay`."""
 
-    def __init__(self, node: StorageNode) -> None:
+    def __init__(self, node: StorageNode, sync_delay: SyncDelay) -> None:
         self._node = node
+        self._sync_delay = sync_delay
+        self._stalls = LoopStalls()
         self._lag_faults: list[Fault] = []
         self._full_nodes: set[int] = set()
 
     async def apply(self, state: FaultState) -> None:
         """Start and end faults to match `state`, and return once the next request would see the change."""
+        self._set_slowness(state)
         await self._set_lag(state.of_kind("stale-reads", "stale-index"))
         await self._set_full_disks({fault.node for fault in state.of_kind("disk-full")})
+
+    def end_slowness(self) -> None:
+        """Let the disk and the event loop run at full speed for good. A stop waits for both."""
+        self._sync_delay.close()
+        self._stalls.close()
+
+    def _set_slowness(self, state: FaultState) -> None:
+        """Slow down the disk and the event loop as this node's newest faults of these kinds ask."""
+        own = [fault for fault in state.faults.values() if fault.node == self._node.settings.name]
+        delays_s = [fault.delay or math.inf for fault in own if fault.kind == "slow-disk"]
+        self._sync_delay.seconds = delays_s[-1] if delays_s else 0.0
+        self._stalls.follow([fault for fault in own if fault.kind == "slow-node"])
 
     async def _set_lag(self, faults: list[Fault]) -> None:
         """Make eventually consistent reads lag as these faults ask, or end the lag if there are none."""

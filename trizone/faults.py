@@ -7,65 +7,16 @@ docs/using/faults.md.
 
 from __future__ import annotations
 
-import argparse
-import builtins
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
-from typing import Any, Literal, Self, Unpack
+from collections.abc import Mapping
+from typing import Any, Literal, Unpack
 
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
-from trizone.cluster.faults.model import Fault, FaultError, FaultStatus, RequestScope, key_option
-from trizone.errors import ClientError
+from trizone.client.fault_client import FaultClient, FaultHandle
+from trizone.cluster.faults.model import Fault, FaultError, FaultStatus, RequestScope
 
 __all__ = ["Fault", "FaultError", "FaultHandle", "FaultStatus", "Faults", "RequestScope"]
 
 
-class FaultHandle:
-    """A fault that was set. As a context manager, it ends the fault with the block.
-
-    Each property asks the cluster, and raises FaultError if that fails.
-
-    Args:
-        faults: The client that set the fault.
-        id_: The fault's id, which is kept as the attribute `id`.
-    """
-
-    def __init__(self, faults: Faults, id_: int) -> None:
-        self.id = id_
-        self._faults = faults
-
-    @property
-    def hits(self) -> int:
-        """How many requests or batches it has affected, for the kinds that take `next`."""
-        return self._faults.status(self.id).hits
-
-    @property
-    def active(self) -> bool:
-        """Whether it is still in effect."""
-        return self._faults.status(self.id).active
-
-    @property
-    def node(self) -> str | None:
-        """The storage node that it affects, also if it was chosen as a table's leader."""
-        return self._faults.status(self.id).fault.node
-
-    def clear(self) -> None:
-        """End the fault, unless it has ended.
-
-        Raises:
-            FaultError: The cluster does not answer, or refuses the request.
-        """
-        self._faults.clear(self.id)
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.clear()
-
-
-class Faults:
+class Faults(FaultClient):
     """The client for the faults of one region. Each method blocks until it has taken effect.
 
     Args:
@@ -76,61 +27,6 @@ class Faults:
     Raises:
         FaultError: The endpoint is not valid.
     """
-
-    def __init__(self, endpoint: str, credentials: tuple[str, str] | None = None, region: str | None = None) -> None:
-        variables = {"AWS_REGION": region} if region else {}
-        if credentials:
-            key, secret = credentials
-            variables |= {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_SESSION_TOKEN": ""}
-        try:
-            self._router = RouterClient(parse_endpoint(endpoint), variables)
-        except argparse.ArgumentTypeError as error:
-            raise FaultError(f"{error}.") from None
-
-    def add(self, kind: str, **options: Any) -> FaultHandle:
-        """Set a fault by the name that the command line uses, and return its handle.
-
-        Args:
-            kind: The name, such as "throttle" or "cut-zone".
-            **options: The options of that kind, as its own method takes them.
-
-        Raises:
-            FaultError: An argument is wrong, or the cluster cannot set the fault.
-        """
-        if isinstance(key := options.get("key"), Mapping):
-            options["key"] = {name: key_option(value) for name, value in key.items()}
-        with _as_fault_error():
-            return FaultHandle(self, self._router.add_fault(kind, **options))
-
-    def list(self) -> builtins.list[FaultStatus]:
-        """Return the active faults, oldest first.
-
-        Raises:
-            FaultError: The cluster does not answer, or refuses the request.
-        """
-        return self._request("GET", None)
-
-    def status(self, id_: int) -> FaultStatus:
-        """Return the status of one fault, even if it has ended.
-
-        Args:
-            id_: The fault's id.
-
-        Raises:
-            FaultError: The cluster does not answer, or refuses the request.
-        """
-        return self._request("GET", id_)[0]
-
-    def clear(self, id_: int | None = None) -> builtins.list[FaultStatus]:
-        """End one fault or all, and return them. Killed nodes start again.
-
-        Args:
-            id_: The fault's id, or None for all.
-
-        Raises:
-            FaultError: The cluster does not answer, or refuses the request.
-        """
-        return self._request("DELETE", id_)
 
     def throttle(
         self, *, reason: str | None = None, index: str | None = None, **scope: Unpack[RequestScope]
@@ -411,6 +307,75 @@ class Faults:
         """
         self.add("restart", node=node)
 
+    def slow_disk(
+        self,
+        node: str | None = None,
+        *,
+        delay: float | None = None,
+        seconds: float | None = None,
+        table: str | None = None,
+        index: str | None = None,
+        key: Mapping[str, Any] | None = None,
+    ) -> FaultHandle:
+        """Make the syncs of a storage node slow, or let them hang. The node still answers heartbeats.
+
+        Args:
+            node: The storage node's name, such as "us-east-1a-1".
+            delay: The seconds that each sync takes longer, up to 600. By default, syncs hang until the fault ends.
+            seconds: End the fault after this time. By default it lasts until it is cleared.
+            table: In place of `node`: choose the node that leads most partitions of this table.
+            index: With `table`: choose by the partitions of this global index.
+            key: With `table`: choose the leader of this key's partition.
+
+        Raises:
+            FaultError: An argument is wrong, or the cluster cannot set the fault.
+        """
+        return self.add("slow-disk", node=node, table=table, index=index, key=key, delay=delay, seconds=seconds)
+
+    def slow_node(
+        self,
+        node: str | None = None,
+        *,
+        share: float | None = None,
+        period: float | None = None,
+        seconds: float | None = None,
+        table: str | None = None,
+        index: str | None = None,
+        key: Mapping[str, Any] | None = None,
+    ) -> FaultHandle:
+        """Let a storage node run only part of the time. It needs a process of its own, as under `trizone up`.
+
+        Args:
+            node: The storage node's name, such as "us-east-1a-1".
+            share: The share of each period in which it runs, from 0.01 to 0.99. The default is 0.1.
+            period: The seconds from one stall to the next, from 0.1 to 2. The default is 0.5.
+            seconds: End the fault after this time. By default it lasts until it is cleared.
+            table: In place of `node`: choose the node that leads most partitions of this table.
+            index: With `table`: choose by the partitions of this global index.
+            key: With `table`: choose the leader of this key's partition.
+
+        Raises:
+            FaultError: An argument is wrong, or the cluster cannot set the fault, as `trizone.Cluster` cannot.
+        """
+        chosen = {"node": node, "table": table, "index": index, "key": key}
+        return self.add("slow-node", **chosen, share=share, period=period, seconds=seconds)
+
+    def cut_link(
+        self, process: str, peer: str, *, direction: Literal["both", "in", "out"] = "both", seconds: float | None = None
+    ) -> FaultHandle:
+        """Cut the link between a storage node and a router, a replicator or another node.
+
+        Args:
+            process: The name or address of one end, such as "router".
+            peer: The name or address of the other end, such as "us-east-1a-1".
+            direction: Whether to stop the messages into `process` ("in"), out of it ("out"), or "both".
+            seconds: End the fault after this time. By default it lasts until it is cleared.
+
+        Raises:
+            FaultError: An argument is wrong, or the cluster cannot set the fault.
+        """
+        return self.add("cut-link", process=process, peer=peer, direction=direction, seconds=seconds)
+
     def cut_zone(
         self, zone: str, *, direction: Literal["both", "in", "out"] = "both", seconds: float | None = None
     ) -> FaultHandle:
@@ -484,15 +449,3 @@ class Faults:
             FaultError: An argument is wrong, or the cluster cannot set the fault.
         """
         return self.add("region-latency", delay=delay, seconds=seconds)
-
-    def _request(self, method: str, id_: int | None) -> builtins.list[FaultStatus]:
-        with _as_fault_error():
-            return self._router.faults(method, id_)
-
-
-@contextmanager
-def _as_fault_error() -> Iterator[None]:
-    try:
-        yield
-    except ClientError as error:
-        raise FaultError(str(error)) from None

@@ -28,10 +28,10 @@ from trizone.cluster.faults.messages import (
 )
 from trizone.cluster.faults.model import (
     CHECK_PATH,
+    LEADER_KINDS,
     LEASES_PATH,
     PATH,
     REQUEST_KINDS,
-    STOP_KINDS,
     TRIGGER_KINDS,
     Fault,
     FaultError,
@@ -154,7 +154,7 @@ class RouterFaults:
             await asyncio.gather(*(let_indexes_catch_up(table, self._executor) for table in tables))
         elif fault.kind == "split-shards":
             await split_shards(fault, self._catalog)
-        elif fault.kind in STOP_KINDS and fault.node is None:  # the other processes look only at the node
+        elif fault.kind in LEADER_KINDS and fault.node is None:  # the other processes look only at the node
             fault = msgspec.structs.replace(fault, node=await find_leader(fault, self._catalog, self._transport))
         return await self._agent.command(AddFault(fault, self._nodes(), lease), COMMAND_TIMEOUT_S)
 

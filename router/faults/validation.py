@@ -21,6 +21,7 @@ _FEATURES = {  # by kind or option
     **dict.fromkeys((*PAGE_KINDS, "attempts"), Feature.PAGE_FAULTS),
     "slow-table": Feature.TABLE_TRANSITIONS,
     "wrong-clock": Feature.AGREED_TIME,
+    **dict.fromkeys(("slow-disk", "slow-node", "cut-link"), Feature.SICKNESS_FAULTS),
 }
 
 

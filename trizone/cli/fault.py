@@ -28,9 +28,10 @@ def _key_attribute(text: str) -> tuple[str, str]:
 
 
 _OPTIONS: dict[str, dict[str, Any]] = {
-    **{name: {"metavar": "NAME"} for name in ("table", "index", "operation", "node", "zone", "process")},
+    **{name: {"metavar": "NAME"} for name in ("table", "index", "operation", "node", "zone", "process", "peer")},
     **{name: {"metavar": "N", "type": int} for name in ("items", "next")},
-    **{name: {"metavar": "SECONDS", "type": float} for name in ("delay", "lag", "offset")},
+    **{name: {"metavar": "SECONDS", "type": float} for name in ("delay", "lag", "offset", "period")},
+    "share": {"metavar": "SHARE", "type": float},
     "key": {"metavar": "NAME=VALUE", "type": _key_attribute, "action": "append"},
     "attempts": {"choices": ("all", "first")},
     "direction": {"choices": ("both", "in", "out")},

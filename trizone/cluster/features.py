@@ -132,6 +132,9 @@ class Feature(IntEnum):
     QUIET_PARTITIONS = 35
     """The FORGET entry, with which a partition without writes forgets its operation ids."""
 
+    SICKNESS_FAULTS = 36
+    """The faults slow-disk, slow-node and cut-link, whose options an older process cannot decode."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -21,6 +21,7 @@ from trizone.cluster.clients.commands import AdminConnection, SplitPartition, Th
 from trizone.cluster.encryption.key_ring import key_ring_of
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import StoppedNodes
+from trizone.cluster.faults.slow_disk import SyncDelay
 from trizone.cluster.ids import cluster_id, zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
 from trizone.cluster.runtime.clock import Clock, SystemClock
@@ -113,7 +114,7 @@ class Services:
         self._stack = AsyncExitStack()
         self._tasks = Tasks()
         self._turn = asyncio.Lock()  # faults and failures both stop and start nodes
-        self.faults = FaultController(self._cluster_id, self._clock, self._supervise)
+        self.faults = FaultController(self._cluster_id, self._clock, self._supervise, shares_loop=True)
         self._killed: frozenset[str] = frozenset()
         self._admin_addresses = _admin_addresses(self._cluster_id, auto_admins)
         self.nodes: list[StorageNode] = []
@@ -311,6 +312,7 @@ class Services:
         )
         disk, faults = UnsyncedDisk(), FaultAgent(settings, self._transport(stack))
         clock = AgreedClock(self._clock)
+        sync_delay = SyncDelay(clock, is_allowed=True)
         if (ring := key_ring_of(settings, clock, self._random)) is not None:
             stack.push_async_callback(ring.close)
         seams = Seams(
@@ -319,7 +321,7 @@ class Services:
             stores=LmdbStores(disk, f"{data}-partitions", f"{data}-trash", clock.wall, syncs=False),
             transport=faults.transport,
             random=self._random,
-            log_executor=InlineExecutor(),
+            log_executor=sync_delay.inline_executor(),
             executor=self._executor(stack, zone),
             ring=ring,
             lazy_partitions=self._is_lazy,
@@ -330,7 +332,7 @@ class Services:
         self._tasks.restarting("storage_node", partial(self._restart_if_it_fails, settings.name, running))
         stack.push_async_callback(_kill, node, running, self._network.server(node.address), seams)
         stack.push_async_callback(faults.stop)
-        await faults.start(node.time_keeper, NodeFaults(node).apply)
+        await faults.start(node.time_keeper, NodeFaults(node, sync_delay).apply)
         return node
 
     async def _start_router(self, stack: AsyncExitStack, overrides: Mapping[str, Any]) -> Router:

@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from trizone.client.status_model import Status
-from trizone.cluster.faults.model import CHECK_PATH, STOP_KINDS, Fault
+from trizone.cluster.faults.model import CHECK_PATH, LEADER_KINDS, STOP_KINDS, Fault
 from trizone.errors import CommandError, RefusedError
 from trizone.scenario.definition import Scenario
 from trizone.scenario.experiment import Experiment
@@ -27,7 +27,7 @@ def check_deployment(scenario: Scenario, experiment: Experiment) -> None:
             raise CommandError("A clock is wrong already, and a second one could delete data. See trizone status.")
         if fault.table is None:
             _ask(experiment, fault, [fault])
-        elif fault.kind in STOP_KINDS:
+        elif fault.kind in LEADER_KINDS:
             nodes = (each.name for each in status.processes if each.role == "storagenode")
             _ask(experiment, fault, [replace(fault, node=node, table=None, index=None, key=None) for node in nodes])
 

@@ -7,17 +7,19 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from trizone.client.status_model import Status
-from trizone.cluster.faults.model import KINDS, STOP_KINDS, Fault
+from trizone.cluster.faults.model import KINDS, LEADER_KINDS, Fault
+from trizone.cluster.timekeeping.reporting import is_called, process_name
 from trizone.scenario.definition import WORKLOAD, Scenario
 
-STRIKES = frozenset({*STOP_KINDS, "restart", "cut-zone", "disk-full"})
-"""The kinds that take replicas out of service."""
+STRIKES = frozenset({*LEADER_KINDS, "restart", "cut-link", "cut-zone", "disk-full"})
+"""The kinds that can take replicas out of service."""
 _SHIPPED_ZONES = ("us-east-1a", "us-east-1b", "us-east-1c")
+_SHIPPED_ROUTER = "router"
 
 
 def is_for_all_tables(fault: Fault) -> bool:
     """Whether the fault could be limited to a table, and is not."""
-    return fault.table is None and "table" in KINDS[fault.kind].options and fault.kind not in STOP_KINDS
+    return fault.table is None and "table" in KINDS[fault.kind].options and fault.kind not in LEADER_KINDS
 
 
 def is_for_workload(fault: Fault, *, is_shared: bool) -> bool:
@@ -33,26 +35,43 @@ def for_tables(fault: Fault, tables: Sequence[str], status: Status) -> list[Faul
     else:
         fitting = {each.name for each in status.tables}
     copies = [replace(fault, table=table) for table in tables if table in fitting]
-    return copies[:1] if fault.kind in STOP_KINDS else copies
+    return copies[:1] if fault.kind in LEADER_KINDS else copies
 
 
 def with_names_of(scenario: Scenario, status: Status) -> Scenario:
-    """Replace the temporary cluster's names in a shipped scenario by this cluster's zones and their first nodes."""
+    """Replace the names in a shipped scenario by this cluster's zones, their first nodes, and its first router."""
     nodes = [each for each in status.processes if each.role == "storagenode"]
-    names: dict[str | None, str] = {}
+    names: dict[str | None, str] = {_SHIPPED_ROUTER: _first_router(status)}
     for shipped, zone in zip(_SHIPPED_ZONES, sorted({each.zone for each in nodes if each.zone}), strict=False):
         names[shipped] = zone
         names[f"{shipped}-1"] = min(each.name for each in nodes if each.zone == zone)
 
     def renamed(fault: Fault) -> Fault:
-        zone, node, process = (names.get(name, name) for name in (fault.zone, fault.node, fault.process))
-        return replace(fault, zone=zone, node=node, process=process)
+        shipped = (fault.zone, fault.node, fault.process, fault.peer)
+        zone, node, process, peer = (names.get(name, name) for name in shipped)
+        return replace(fault, zone=zone, node=node, process=process, peer=peer)
 
     return scenario._replace(timeline=[each._replace(fault=renamed(each.fault)) for each in scenario.timeline])
 
 
+def _first_router(status: Status) -> str:
+    """Return the first router's name, or its address if that name means several."""
+    routers = sorted((each.name, each.address) for each in status.processes if each.role == "router")
+    if not routers:
+        return _SHIPPED_ROUTER
+    name, address = routers[0]
+    return name if sum(is_called(process_name(*each), name) for each in routers) == 1 else address
+
+
 def in_one_zone(first: Fault, second: Fault, status: Status) -> bool:
     """Whether two strikes certainly hit the same zone and no other. A table's leader may be anywhere."""
-    zones = {each.name: each.zone for each in status.processes}
-    one, other = (fault.zone or zones.get(fault.node or "") for fault in (first, second))
-    return one is not None and one == other
+    one, other = _zones_of(first, status), _zones_of(second, status)
+    return len(one) == 1 and one == other
+
+
+def _zones_of(strike: Fault, status: Status) -> set[str]:
+    """Return the zone that a strike names, or those of the storage nodes that it names."""
+    if strike.zone:
+        return {strike.zone}
+    named = {strike.node, strike.process, strike.peer}
+    return {each.zone for each in status.processes if each.zone and named & {each.name, each.address}}

@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -15,6 +16,7 @@ from tests.integration.faults.programs import NO_RETRIES, create_table, definiti
 from tests.support.launching import eventually, is_alive, running
 from trizone.__main__ import main
 from trizone.client import connect
+from trizone.client.target import parse_endpoint
 from trizone.faults import FaultError, Faults
 from trizone.local.data_directory import DataDirectory
 
@@ -216,3 +218,57 @@ def test_only_the_process_with_a_wrong_clock_exports_an_offset(data, fault, name
     eventually(lambda: not wrong())
     fault(f"add wrong-clock --process {processes(data)[name].address} --offset -7200")
     assert wrong() == {name: [-7200]}
+
+
+def metric_of(process, name):
+    lines = urlopen(f"http://{process.metrics}/metrics").read().decode().splitlines()
+    return sum(float(line.split()[-1]) for line in lines if line.startswith(name))
+
+
+def test_a_node_measures_its_slow_disk_and_a_hung_one_goes_on_when_the_fault_expires(data, fault):
+    def flushing_s():
+        return metric_of(processes(data)[NODE], "trizone_storagenode_flush_seconds_sum")
+
+    client = client_of(data)
+    table = create_table(client)
+    before_s = flushing_s()
+    fault(f"add slow-disk --node {NODE} --delay 0.3")
+    put(client, table)
+    eventually(lambda: flushing_s() - before_s >= 0.3)
+    fault("clear")
+    before_s = flushing_s()
+    fault(f"add slow-disk --node {NODE} --seconds 1.5")
+    put(client, table)
+    eventually(lambda: flushing_s() - before_s >= 0.5)
+    assert fault("list") == "No fault is set.\n"
+
+
+def test_a_slow_node_answers_late(data, fault):
+    def answer_s():
+        began = time.monotonic()
+        urlopen(f"http://{processes(data)[NODE].metrics}/readyz").read()
+        return time.monotonic() - began
+
+    fault(f"add slow-node --node {NODE} --share 0.2 --period 1")
+    eventually(lambda: answer_s() > 0.5)
+
+
+def test_a_cut_link_affects_only_the_named_router(data, fault):
+    def silent_for(router):
+        return connect(parse_endpoint(endpoint(data, router))).status().silent
+
+    assert "Several processes are called 'router'" in fault(f"add cut-link --process router --peer {NODE}", code=1)
+    assert "needs a storage node at one end" in fault("add cut-link --process router-1 --peer router-2", code=1)
+    fault(f"add cut-link --process router-2 --peer {NODE}")
+    eventually(lambda: (silent_for(1), silent_for(2)) == (set(), {processes(data)[NODE].address}))
+
+
+def test_a_starved_node_with_a_hung_disk_stops_cleanly(data, fault):
+    client, pid = client_of(data), processes(data)[NODE].pid
+    table = create_table(client)
+    fault(f"add slow-disk --node {NODE}")
+    put(client, table)
+    fault(f"add slow-node --node {NODE}")
+    os.kill(pid, signal.SIGTERM)
+    eventually(lambda: not is_alive(pid))
+    eventually(lambda: "last run: clean" in (data / "logs" / f"{NODE}.log").read_text())

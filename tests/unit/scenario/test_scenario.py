@@ -125,7 +125,7 @@ def test_a_wrong_file_is_refused(tmp_path, text, problem):
 def test_the_shipped_and_documented_scenarios_are_valid(tmp_path):
     page = (Path(__file__).parents[3] / "docs/using/scenarios.md").read_text()
     (tmp_path / "s.toml").write_text(re.search(r"```toml\n(.*?)```", page, re.DOTALL)[1])
-    assert [bool(read_scenario(name).timeline) for name in (*shipped(), str(tmp_path / "s.toml"))] == [True] * 7
+    assert [bool(read_scenario(name).timeline) for name in (*shipped(), str(tmp_path / "s.toml"))] == [True] * 8
 
 
 @pytest.mark.parametrize(

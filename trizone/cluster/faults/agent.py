@@ -73,6 +73,7 @@ class FaultAgent:
         if self.allowed:
             self._listener = listener
             self._time_keeper = time_keeper
+            self._gated.rename(time_keeper.process)
             self._tasks.repeating("fault_agent", self._follow, lambda: RECONNECT_INTERVAL_S)
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._first_attempt_done.wait(), START_TIMEOUT_S)

@@ -24,7 +24,7 @@ class AgentHello(msgspec.Struct, frozen=True):
 
 
 class NodeLocation(msgspec.Struct, frozen=True):
-    """Where a process is. Both fields are empty for all but storage nodes."""
+    """Where a process is. Only storage nodes have a zone, and only their names are known by address."""
 
     name: str = ""
     zone: str = ""

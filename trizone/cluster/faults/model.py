@@ -21,6 +21,9 @@ DEFAULT_SECONDS: Final = 600.0
 """How long a fault from the command line or the console lasts, unless the user chooses another time."""
 OFFSET_MAX_S: Final = 10**9
 """About 31 years, so that no shifted clock shows a time before 1970."""
+DEFAULT_SHARE: Final = 0.1
+DEFAULT_PERIOD_S: Final = 0.5
+"""A slow node runs for its share of each period. These stalls are too short to start an election."""
 
 _Name = Annotated[str, Meta(min_length=1, max_length=4096)]
 _Count = Annotated[int, Meta(ge=1, le=10**9)]
@@ -51,6 +54,10 @@ class Fault(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
     attempts: Literal["all", "first"] | None = None
     process: _Name | None = None
     offset: Annotated[float, Meta(ge=-OFFSET_MAX_S, le=OFFSET_MAX_S)] | None = None
+    peer: _Name | None = None
+    share: Annotated[float, Meta(ge=0.01, le=0.99)] | None = None
+    period: Annotated[float, Meta(ge=0.1, le=2)] | None = None
+    """Bounded, like `share`, so that a slow node soon hears of the fault's end."""
 
     @property
     def options(self) -> dict[str, Any]:
@@ -130,6 +137,9 @@ _OPTION_HELP: Final[Mapping[str, str]] = {
     "zone": "affect this zone, such as us-east-1a",
     "process": "affect the process with this name or address, such as us-east-1a-1, router or auto-admin",
     "offset": "put the clock ahead by this many seconds, or behind if negative",
+    "peer": "cut the link to the process with this name or address",
+    "share": f"let the node run for this share of the time, from 0.01 to 0.99 (default: {DEFAULT_SHARE:g})",
+    "period": f"stall once in this many seconds, from 0.1 to 2 (default: {DEFAULT_PERIOD_S:g})",
     "direction": "stop the messages in this direction (default: both)",
     "attempts": "affect all attempts, or spare the SDK's retries (default: all)",
     "next": "end after this many requests or batches (default: no limit)",
@@ -138,14 +148,21 @@ _OPTION_HELP: Final[Mapping[str, str]] = {
 
 _TIMED = ("seconds",)
 _REQUESTS = ("table", "operation", "key", "attempts", "next", *_TIMED)
-_STOPS: dict[str, Any] = {
-    "optional": ("node", "table", "index", "key", *_TIMED),
-    "either": ("node", "table"),
-    "own_help": {
-        "index": "choose a leader of this global secondary index (default: the table)",
-        "key": "choose the leader of this key's partition (default: the node that leads most partitions)",
-    },
-}
+
+
+def _of_one_node(summary: str, *options: str, **own_help: str) -> FaultKind:
+    """Return a kind that affects the named storage node, or the leader of the named table."""
+    return FaultKind(
+        summary,
+        ("node", "table", "index", "key", *options, *_TIMED),
+        either=("node", "table"),
+        own_help={
+            "index": "choose a leader of this global secondary index (default: the table)",
+            "key": "choose the leader of this key's partition (default: the node that leads most partitions)",
+            **own_help,
+        },
+    )
+
 
 KINDS: Final[Mapping[str, FaultKind]] = {
     "throttle": FaultKind(
@@ -178,9 +195,24 @@ KINDS: Final[Mapping[str, FaultKind]] = {
     "stale-index": FaultKind("make global secondary indexes lag", ("table", "index", *_TIMED), ("lag",)),
     "key-disabled": FaultKind("lock a table, or all, as a disabled KMS key does", ("table", *_TIMED)),
     "split-shards": FaultKind("split the partitions of a table, and with them its shards", ("key",), ("table",)),
-    "kill": FaultKind("kill a storage node, or a table's leader, and keep it down", **_STOPS),
-    "freeze": FaultKind("suspend a storage node, or a table's leader, and leave its connections open", **_STOPS),
+    "kill": _of_one_node("kill a storage node, or a table's leader, and keep it down"),
+    "freeze": _of_one_node("suspend a storage node, or a table's leader, and leave its connections open"),
     "restart": FaultKind("start a storage node, after killing it if it runs", (), ("node",)),
+    "slow-disk": _of_one_node(
+        "make the syncs of a storage node, or a table's leader, slow or hang",
+        "delay",
+        delay="delay each sync by this many seconds (default: syncs hang)",
+    ),
+    "slow-node": _of_one_node("let a storage node, or a table's leader, run only part of the time", "share", "period"),
+    "cut-link": FaultKind(
+        "cut the link between a storage node and a router, a replicator or another node",
+        ("direction", *_TIMED),
+        ("process", "peer"),
+        own_help={
+            "process": "cut a link of the process with this name or address, such as us-east-1a-1 or router",
+            "direction": "stop only the messages into the process, or out of it (default: both)",
+        },
+    ),
     "cut-zone": FaultKind("cut a zone off the network", ("direction", *_TIMED), ("zone",)),
     "disk-full": FaultKind("treat the disk of one storage node, or of all, as full", ("node", *_TIMED)),
     "wrong-clock": FaultKind("shift the clock of one process", _TIMED, ("process", "offset")),
@@ -195,6 +227,8 @@ TRIGGER_KINDS: Final = frozenset({"duplicate-batch", "slow-trigger"})
 PAGE_KINDS: Final = frozenset({"short-page", "empty-page"})
 """Their hits are the pages that they have changed."""
 STOP_KINDS: Final = frozenset({"kill", "freeze"})
+"""Those that keep a node from running."""
+LEADER_KINDS: Final = frozenset(name for name, kind in KINDS.items() if kind.either == ("node", "table"))
 """Given a table, the router adds its leader as the `node`."""
 REGION_KINDS: Final = frozenset({"lose-region", "cut-region"})
 """Those that cut a region off."""
@@ -219,7 +253,7 @@ def fault_from(fields: object) -> Fault:
         raise FaultError(f"The fault {name} needs an offset other than 0; clear the fault to correct the clock.")
     if kind.either and len(chosen := given.intersection(kind.either)) != 1:
         raise FaultError(f"The fault {name} needs a {' or a '.join(kind.either)}{', not both' if chosen else ''}.")
-    if name in STOP_KINDS and {"key", "index"} <= given:
+    if name in LEADER_KINDS and {"key", "index"} <= given:
         raise FaultError(f"The fault {name} takes a key or an index, not both.")
     if (narrower := given & {"key", "index"}) and "table" not in given:
         raise FaultError(f"The option {min(narrower)} needs a table.")

@@ -1,4 +1,4 @@
-"""Wraps a transport to enforce injected network faults: cut-off zones, frozen nodes, and faults between regions.
+"""Wraps a transport to enforce injected network faults: cut links and zones, frozen nodes, faults between regions.
 
 The process's `FaultAgent` creates the wrapper and gives it each new `FaultState`. Traffic between regions is left to
 region_links.py.
@@ -10,26 +10,50 @@ stays open and holds its messages until the link is back or its owner gives up.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Final
 from weakref import WeakSet
 
 from trizone.cluster.faults.messages import FaultState, NodeLocation
+from trizone.cluster.faults.model import FaultError
 from trizone.cluster.faults.region_links import RegionLinks, is_between_regions
 from trizone.cluster.net.transport import CutOffError, Handlers, Server, Stream, Transport
+from trizone.cluster.timekeeping.reporting import is_called
 
 CONNECT_TIMEOUT_S: Final = 2.0
 _NOT_A_STORAGE_NODE: Final = NodeLocation()
 """The location, without name or zone, of an address that the fault state does not list."""
 
 
+def check_link(process: str, peer: str, nodes: Collection[str]) -> None:
+    """Raise FaultError unless the link between these processes can be cut. `nodes` are the storage nodes' names.
+
+    A caller knows only storage nodes by their addresses, and auto-admin's own calls pass no gate.
+    """
+    if process == peer:
+        raise FaultError(f"The fault cut-link needs two different processes, and both names mean {process}.")
+    others = [each for each in (process, peer) if each not in nodes]
+    if len(others) == 2 or any(is_called(each, "auto-admin") for each in others):
+        raise FaultError(
+            "The fault cut-link needs a storage node at one end, and a router, a replicator or another node at the "
+            "other."
+        )
+
+
 def is_blocked(state: FaultState, source: NodeLocation, target: NodeLocation) -> bool:
     """Return whether a fault stops the messages from `source` to `target`.
 
     A frozen node neither sends nor receives. A cut-off zone loses its traffic with other zones: only the incoming or
-    the outgoing one if the fault's direction is "in" or "out", and otherwise both.
+    the outgoing one if the fault's direction is "in" or "out", and otherwise both. A cut link's
+    direction is seen from its `process` in the same way.
     """
     if any(fault.node in (source.name, target.name) for fault in state.of_kind("freeze")):
+        return True
+    if any(
+        ((fault.process, fault.peer) == (source.name, target.name) and fault.direction != "in")
+        or ((fault.process, fault.peer) == (target.name, source.name) and fault.direction != "out")
+        for fault in state.of_kind("cut-link")
+    ):
         return True
     return source.zone != target.zone and any(
         (fault.zone == source.zone and fault.direction != "in")
@@ -90,6 +114,10 @@ class GatedTransport:
         self._state = FaultState()
         self._links: WeakSet[_GatedLink] = WeakSet()  # weak, so that a link goes with its call or stream
         self._regions = RegionLinks(transport)
+
+    def rename(self, process: str) -> None:
+        """Set the name that faults use for this process. A router knows it only once it listens."""
+        self._location = NodeLocation(process, self._location.zone)
 
     def apply(self, state: FaultState) -> None:
         """Enforce these faults, also on open streams and calls in flight."""

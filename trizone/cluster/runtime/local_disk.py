@@ -69,7 +69,7 @@ class LocalFile:
 class LocalDisk:
     """The file system as this process sees it."""
 
-    _file = LocalFile
+    _file: Callable[[int], LocalFile] = LocalFile
     before_creating: Callable[[], None] | None = None
     """If set, it is called before a file or folder may be created, on the thread that does so."""
 

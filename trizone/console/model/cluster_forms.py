@@ -86,8 +86,8 @@ def _parsed(option: str, text: str) -> object:
         number = float(text)
         if number <= most and (number > 0 if type_.ge is None else number >= type_.ge):
             return number
-    least = "above 0" if type_.ge is None else f"of at least {type_.ge:,.0f}"
-    raise ValueError(f"{label} must be a number {least} and at most {most:,.0f}, such as 1.5")
+    least = "above 0" if type_.ge is None else f"of at least {type_.ge:,.12g}"
+    raise ValueError(f"{label} must be a number {least} and at most {most:,.12g}, such as {1.5 if most > 1 else 0.5}")
 
 
 def clear_faults(id_: int | None) -> CommandAction:

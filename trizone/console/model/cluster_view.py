@@ -132,6 +132,7 @@ class ClusterPicture:
             "index": sorted({name.partition("/")[2] for name in self.splittable()} - {""}),
             "node": list(self.nodes),
             "process": [*self.nodes, *(each.address for each in self.status.processes if each.role in _CLOCK_ROLES)],
+            "peer": list(self.nodes),
             "zone": sorted({node.zone for node in self.nodes.values()}),
         }
 

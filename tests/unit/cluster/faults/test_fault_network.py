@@ -54,6 +54,16 @@ def test_a_cut_leaves_the_links_inside_and_outside_its_zone():
     assert is_blocked(under("freeze", node="a-1"), NODE, neighbour)
 
 
+@pytest.mark.parametrize(
+    ("direction", "blocked"), [(None, {"ra", "ar"}), ("both", {"ra", "ar"}), ("out", {"ra"}), ("in", {"ar"})]
+)
+def test_a_cut_link_blocks_only_its_own_directions(direction, blocked):
+    cut = under("cut-link", process="router at r:1", peer="a-1", direction=direction)
+    ends = {"r": NodeLocation("router at r:1"), "s": NodeLocation("router at s:1"), "a": NODE, "?": NodeLocation()}
+    ends["b"] = NodeLocation("a-2", "a")
+    assert {one + other for one in ends for other in ends if is_blocked(cut, ends[one], ends[other])} == blocked
+
+
 @pytest.mark.parametrize("cut_end", [0, 1])
 async def test_either_region_enforces_its_cut_and_operators_still_get_answers(cut_end):
     async def echo(message):

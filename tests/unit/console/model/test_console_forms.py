@@ -17,7 +17,7 @@ from trizone.console.model.values import value_text
 from trizone.local.arguments import Parser
 
 SAMPLES = {"Table": "-orders", "Delay": "1.5", "Lag": "2", "Node": "a", "Zone": "z", "Next": "3", "Direction": "in"}
-SAMPLES |= {"Process": "router", "Offset": "-90"}
+SAMPLES |= {"Process": "router", "Offset": "-90", "Peer": "b", "Share": "0.2", "Period": "1"}
 TABLE = forms.new_table("t", "", "pk", "S", "", "S", "PROVISIONED", "5", "7", [], []).result
 
 
