@@ -17,6 +17,7 @@ from xml.etree import ElementTree
 import pytest
 import uvloop
 
+from bench import sick_nodes
 from bench.__main__ import ALL, bench
 from bench.application import application_test
 from bench.comparison import COMPARISON, INDEX_KEYS, TABLE_WORKLOADS
@@ -164,3 +165,12 @@ def test_a_program_gives_sigterm_back(program: str, monkeypatch: pytest.MonkeyPa
     with pytest.raises(SystemExit):
         import_module(f"bench.{program}").main()
     assert signal.getsignal(signal.SIGTERM) is before
+
+
+@pytest.mark.slow
+def test_a_slow_disk_is_measured_on_real_processes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sick_nodes, "WARM_UP_S", 0.2)
+    found = sick_nodes.measure("slow-disk", sick_nodes.Load(seconds=1.0, grace_s=0.1, rate=20))
+    assert (len(found.puts.latencies), len(found.reads.latencies)) == (18, 18)
+    assert found.p99s_s[0] >= 0.2
+    assert sick_nodes.line("slow-disk", found, found).split()[:3] == ["slow-disk", "36", "0"]
