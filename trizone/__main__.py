@@ -55,6 +55,7 @@ GROUPS = {
         "regions": "inspect, compare and detach global tables",
         "cluster": "prepare, back up or restore a whole cluster",
         "archive": "check the archive of backups and recovery windows",
+        "support-bundle": "collect a cluster's state in one file, without secrets or items",
     },
     "Secure a cluster": {
         "user": "manage users, their access keys and policies",
@@ -146,6 +147,8 @@ def _define(name: str, command: Parser) -> None:
             from trizone.cli.certs import define_certs as define
         case "archive":
             from trizone.cli.cluster_backups.commands import define_archive as define
+        case "support-bundle":
+            from trizone.cli.support_bundle import define_support_bundle as define
         case "user":
             from trizone.cli.user import define_user as define
         case "key":

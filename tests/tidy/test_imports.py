@@ -41,7 +41,7 @@ LAYERS = {
     "storagenode": "log storage state vectors capacity space replicas snapshots splits upkeep feeds serving",
     "autoadmin": "catalog consensus plans admission archive calls splits",
     "trizone": "local container client loading backup cache handlers launcher check suites single_process "
-    "scenario design backfill console cli",
+    "scenario design backfill support_bundle console cli",
 }
 
 # Libraries that may be named in these files only.

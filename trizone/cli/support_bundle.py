@@ -1,0 +1,51 @@
+"""`trizone support-bundle`."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+from typing import Final
+
+from trizone.client import client_for
+from trizone.client.target import add_target, parse_endpoint
+from trizone.errors import CommandError
+from trizone.local.arguments import Parser, positive_number
+from trizone.local.progress import print_progress, warn
+from trizone.local.terminal import counted, printable
+
+TIMEOUT_DEFAULT_S: Final = 20
+MISSING_SHOWN: Final = 10
+
+
+def define_support_bundle(command: Parser) -> None:
+    """Define `trizone support-bundle`."""
+    command.add_argument(
+        "--output",
+        "-o",
+        type=Path,
+        metavar="PATH",
+        help="write this new .tar.gz file, or one in this folder (default: the current folder)",
+    )
+    command.add_argument(
+        "--timeout",
+        type=positive_number(3_600),
+        default=TIMEOUT_DEFAULT_S,
+        metavar="SECONDS",
+        help="wait at most this long for all processes together",
+    )
+    add_target(command, url=parse_endpoint)
+    command.set_defaults(run=_write)
+
+
+def _write(arguments: argparse.Namespace) -> None:
+    from trizone.support_bundle.engine import BundleOptions, write_support_bundle
+
+    options = BundleOptions(arguments.output or Path(), arguments.timeout)
+    bundle = write_support_bundle(client_for(arguments), options, print_progress)
+    for each in bundle.missing[:MISSING_SHOWN]:
+        warn(f"Missing from {each.source}, {each.part}: {each.reason}")
+    if more := bundle.missing[MISSING_SHOWN:]:
+        warn(f"The bundle's summary.txt lists {counted(len(more), 'further missing part')}.")
+    if not (answered := sum(process.answered for process in bundle.processes)):
+        raise CommandError(f"Wrote {bundle.path}, but no process gave its settings or metrics.", code=1)
+    print(printable(f"Wrote {bundle.path}; {answered} of {len(bundle.processes)} processes answered."))
