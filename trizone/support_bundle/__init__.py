@@ -4,6 +4,7 @@ These always hold:
 
 - A source that fails or hangs costs only its own part, and the summary names it (attempts.py).
 - No secret is collected: each process hides its own (`trizone.cluster.shown_settings`).
-- No item's key or value is collected (public_status.py). Logs and hot keys can have both, and are left out.
+- No item's key or value is collected (public_status.py, `RequestRecord.without_data`). Logs and hot keys can have
+  both, and are left out.
 - The cluster's names become paths only through `BundleContents.new_folder`.
 """

@@ -1,12 +1,13 @@
 """Finds the processes of one region, and asks them all at once.
 
 The status gets half of the time, because it names the processes. Each of them then gets a quarter for its report, and
-if that fails, another for its metrics port. Meanwhile the routers are asked for their recent requests.
+if that fails, another for its metrics port. The routers' recent requests get all time that is left.
 """
 
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -15,10 +16,12 @@ from typing import NamedTuple, TypeVar
 import msgspec
 
 from trizone.client.cluster_client import ClusterClient
+from trizone.client.kept_records import kept_requests
 from trizone.client.operator_access import operator_security, operator_transport
 from trizone.client.router_client import RouterClient
 from trizone.client.status_model import Status
 from trizone.client.target import Endpoint, SettingsFiles
+from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.cluster.net.advertise import advertised
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.process_report import METHODS, ProcessReport
@@ -41,9 +44,14 @@ class _Surveyed(NamedTuple):
     catalog: CatalogUpdate
 
 
-class _NamedRouter(NamedTuple):
-    """The router that the endpoint or the settings name, and its report."""
+class _Listed(NamedTuple):
+    """A router, and its `own_listen` if that is known."""
 
+    process: ProcessRecord
+    own_address: str
+
+
+class _ReachedRouter(NamedTuple):
     client: RouterClient
     report: ProcessReport
 
@@ -57,6 +65,7 @@ class RegionCollector:
     def __init__(self, client: ClusterClient, contents: BundleContents, timeout_s: float) -> None:
         self._client = client
         self._contents = contents
+        self._timeout_s = timeout_s
         self._status_timeout_s, self._source_timeout_s = timeout_s / 2, timeout_s / 4
         self._settings = None if isinstance(client.target, Endpoint) else client.settings
         if self._settings:
@@ -64,13 +73,14 @@ class RegionCollector:
         self._launched = client.launched_processes()
         self._cluster_id = self._settings.cluster_id if self._settings else ""
         self._transport: Transport | None = None
-        self._named: _NamedRouter | NoAnswer | None = None
+        self._named: _ReachedRouter | NoAnswer | None = None
 
     async def collect(self) -> None:
         """Ask all sources, and add their files."""
+        deadline = time.monotonic() + self._timeout_s
         surveyed, self._named = await asyncio.gather(
             attempt(in_thread(self._survey), self._status_timeout_s),
-            attempt(in_thread(self._find_named_router), self._status_timeout_s),
+            self._ask(self._find_named_router),
         )
         folder = self._add_status(surveyed)
         status = None if isinstance(surveyed, NoAnswer) else surveyed.status
@@ -79,20 +89,23 @@ class RegionCollector:
         async with AsyncExitStack() as stack:
             if self._settings:
                 self._transport = await stack.enter_async_context(operator_transport(self._settings))
-            await asyncio.gather(*(self._add_process(folder, *each) for each in self._processes(status)))
+            await asyncio.gather(
+                self._add_routers(folder, self._routers(status), deadline),
+                *(self._add_service(folder, each) for each in self._services(status)),
+            )
 
     def _survey(self) -> _Surveyed:
         survey = self._client.survey()
         return _Surveyed(self._client.evaluate(survey), CatalogUpdate.FromString(survey.catalog))
 
-    def _find_named_router(self) -> _NamedRouter | None:
+    def _find_named_router(self) -> _ReachedRouter | None:
         """Ask the router that the target names. It answers even if auto-admin cannot list the routers."""
         settings, target = self._settings, self._client.target
         has_address = isinstance(settings, RouterSettings) and not settings.listen.endswith(":0")
         if isinstance(target, Path) or (isinstance(target, SettingsFiles) and not has_address):
             return None
         router = self._client.router
-        return _NamedRouter(router, sources.report_through(router, self._status_timeout_s))
+        return _ReachedRouter(router, sources.report_through(router, self._source_timeout_s))
 
     def _add_status(self, surveyed: _Surveyed | NoAnswer) -> str:
         """Add the status and the events, and return the region's folder."""
@@ -115,23 +128,26 @@ class RegionCollector:
                 contents.lacks(folder, "events", f"The auto-admin {member.name} does not answer.")
         return folder
 
-    def _processes(self, status: Status | None) -> Iterator[tuple[ProcessRecord, str]]:
-        """Yield each process, and for a router also the address that reaches only it."""
+    def _services(self, status: Status | None) -> Iterator[ProcessRecord]:
+        """Yield all processes but the routers."""
+        listed = self._launched or (status.processes if status else ())
+        yield from (process for process in listed if process.role != ROUTER)
+        for address in () if self._launched else self._replicators():
+            yield ProcessRecord(f"{REPLICATOR} {address}", REPLICATOR, "", None, None, address, "")
+
+    def _routers(self, status: Status | None) -> list[_Listed]:
+        """Return the routers that the launcher or auto-admin lists, and the one that the target names."""
         if self._launched:
-            yield from ((process, process.address) for process in self._launched)
-            return
-        listed = status.processes if status else ()
-        routers = [process for process in listed if process.role == ROUTER]
-        yield from ((process, "") for process in listed if process.role != ROUTER)
-        yield from zip(routers, status.own_addresses if status else (), strict=True)
-        if isinstance(named := self._named, _NamedRouter) and not any(map(named.is_process, routers)):
+            return [_Listed(process, process.address) for process in self._launched if process.role == ROUTER]
+        listed = [process for process in status.processes if process.role == ROUTER] if status else []
+        routers = list(map(_Listed, listed, status.own_addresses if status else ()))
+        if isinstance(named := self._named, _ReachedRouter) and not any(map(named.is_process, listed)):
             name, address = str(named.report.settings.get("name")), named.client.endpoint.address
-            yield ProcessRecord(name, ROUTER, "", None, named.report.pid, address, ""), ""
+            routers.append(_Listed(ProcessRecord(name, ROUTER, "", None, named.report.pid, address, ""), address))
         elif not routers and named and isinstance(settings := self._settings, RouterSettings):
             address, metrics = (advertised(each) or each for each in (settings.listen, settings.metrics_listen))
-            yield ProcessRecord(settings.name, ROUTER, "", None, None, address, metrics), address
-        for address in self._replicators():
-            yield ProcessRecord(f"{REPLICATOR} {address}", REPLICATOR, "", None, None, address, ""), ""
+            routers.append(_Listed(ProcessRecord(settings.name, ROUTER, "", None, None, address, metrics), address))
+        return routers
 
     def _replicators(self) -> Sequence[str]:
         """Return the replicators' addresses, which no status lists."""
@@ -139,20 +155,20 @@ class RegionCollector:
             return [advertised(self._settings.listen) or self._settings.listen]
         if isinstance(self._settings, RouterSettings):
             return self._settings.replicators
-        return self._named.report.settings.get("replicators", ()) if isinstance(self._named, _NamedRouter) else ()
+        return self._named.report.settings.get("replicators", ()) if isinstance(self._named, _ReachedRouter) else ()
 
-    async def _add_process(self, region: str, process: ProcessRecord, own_address: str) -> None:
+    async def _add_service(self, region: str, process: ProcessRecord) -> None:
+        if not self._shares_process_with_router(process):
+            await self._add_process(region, process, await attempt(self._report(process), self._source_timeout_s))
+
+    async def _add_process(self, region: str, process: ProcessRecord, report: ProcessReport | NoAnswer) -> None:
         folder = self._contents.new_folder(process.name, region)
-        if process.role == ROUTER:
-            await self._add_router(folder, process, own_address)
-        elif not self._shares_process_with_router(process):
-            report = await attempt(self._report(process), self._source_timeout_s)
-            add_process(self._contents, folder, process, await self._completed(process, report))
+        add_process(self._contents, folder, process, await self._completed(process, report))
 
     def _shares_process_with_router(self, process: ProcessRecord) -> bool:
         """Return whether this is a service of the test server, which has no report of its own."""
         named = self._named
-        return isinstance(named, _NamedRouter) and not named.report.metrics and named.report.pid == process.pid
+        return isinstance(named, _ReachedRouter) and not named.report.metrics and named.report.pid == process.pid
 
     async def _report(self, process: ProcessRecord) -> ProcessReport:
         """Call a process with the operator's credentials, or else through the endpoint."""
@@ -166,21 +182,44 @@ class RegionCollector:
             raise UnreachableError(f"The process at {process.address} belongs to another cluster.")
         return msgspec.json.decode(answer, type=ProcessReport)
 
-    async def _add_router(self, folder: str, process: ProcessRecord, own_address: str) -> None:
-        found = await self._ask(lambda: self._find_router(process, own_address))
-        report = found if isinstance(found, NoAnswer) else found.report
-        add_process(self._contents, folder, process, await self._completed(process, report))
+    async def _add_routers(self, region: str, routers: Sequence[_Listed], deadline: float) -> None:
+        found = await asyncio.gather(*(self._reach_router(*each) for each in routers))
+        reports = [each if isinstance(each, NoAnswer) else each.report for each in found]
+        await asyncio.gather(
+            *(self._add_process(region, each.process, report) for each, report in zip(routers, reports, strict=True)),
+            self._add_requests(region, [each.client for each in found if not isinstance(each, NoAnswer)], deadline),
+        )
 
-    def _find_router(self, process: ProcessRecord, own_address: str) -> _NamedRouter:
+    async def _add_requests(self, region: str, routers: Sequence[RouterClient], deadline: float) -> None:
+        """Add the slow and failed requests of all routers that `routers` lead to."""
+        if not routers:
+            self._contents.lacks(region, "requests", "No router has given its report, so none was asked for them.")
+            return
+        timeout_s = round(deadline - time.monotonic(), 1)
+        answer = await attempt(in_thread(lambda: kept_requests(routers, KeptQuery())), timeout_s)
+        if isinstance(answer, NoAnswer):
+            self._contents.lacks(region, "requests", answer.reason)
+            return
+        requests, problems = answer
+        self._contents.add_json(region, "requests.json", [each.without_data() for each in requests])
+        for problem in problems:
+            self._contents.lacks(region, "requests", problem)
+
+    async def _reach_router(self, process: ProcessRecord, own_address: str) -> _ReachedRouter | NoAnswer:
+        """Prefer the router's own address, because a shared one may lead to a frozen router next time."""
+        found = await self._ask(lambda: self._find_router(process, own_address))
+        named = self._named
+        is_named = isinstance(named, _ReachedRouter) and named.is_process(process)
+        return named if named and is_named and isinstance(found, NoAnswer) else found
+
+    def _find_router(self, process: ProcessRecord, own_address: str) -> _ReachedRouter:
         """Reach this very router, although several may share an address. Raises ClientError."""
-        if isinstance(self._named, _NamedRouter) and self._named.is_process(process):
-            return self._named
         addresses = [each for each in dict.fromkeys((own_address, process.address)) if self._may_call(each, process)]
         router = sources.router_of_cluster([self._client.router_at(each) for each in addresses], self._cluster_id)
         report = sources.report_through(router, self._source_timeout_s)
         if process.pid and not self._launched and not _is_report_of(report, process):
             raise UnreachableError(f"Another router answers at {router.endpoint}; give each its own own_listen.")
-        return _NamedRouter(router, report)
+        return _ReachedRouter(router, report)
 
     async def _completed(self, process: ProcessRecord, report: ProcessReport | NoAnswer) -> ProcessAnswers:
         """Replace a missing report by what older and dead processes offer."""

@@ -112,6 +112,9 @@ def test_everything_is_there_but_secrets_and_items(data, tmp_path, kind):
         assert f"trizone_{process['role']}_".encode() in bundle.files[f"us-east-1/{name}/metrics.txt"]
         assert bundle.json(f"us-east-1/{name}/settings.json")["join_token"] == "(hidden)"
     assert all(bundle.json(f"us-east-1/{name}/settings.json")["name"] == name for name in NODES | ROUTERS)
+    requests = bundle.json("us-east-1/requests.json")
+    assert [each["operation"] for each in requests if each.get("error") == "ValidationException"] == ["PutItem"] * 2
+    assert "ExecuteStatement" in {each["operation"] for each in requests}
     assert bundle.reveals("orders", PARTITION_KEY, SORT_KEY, VALUE, NUMBER, *secrets_of(data)) == ["orders"]
 
 
@@ -120,7 +123,8 @@ def test_without_an_admins_key_the_routers_give_only_what_is_open(data, tmp_path
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "planted-wrong-secret")
     monkeypatch.setenv("AWS_SESSION_TOKEN", "planted-session-token")
     bundle = collected(tmp_path, *target(data, "us-east-1a-1"))
-    assert {source for source, _ in bundle.missing} == ROUTERS
+    assert {source for source, _ in bundle.missing} == {"us-east-1", *ROUTERS}
+    assert "us-east-1/requests.json" not in bundle.files
     assert "an admin's key" in bundle.missing["router-1", "version and settings"]
     assert [path for path in bundle.files if "router-1" in path] == ["us-east-1/router-1/metrics.txt"]
     assert not bundle.reveals("planted")
@@ -156,11 +160,24 @@ def test_a_half_dead_cluster_gives_the_rest_in_time(data, tmp_path):
         assert bundle.answered() == {"router-1", "us-east-1c-1"}
         assert {("us-east-1a-1", "metrics"), ("us-east-1b-1", "metrics"), ("us-east-1", "events")} < set(bundle.missing)
         assert [table["name"] for table in bundle.json("us-east-1/status.json")["tables"]] == ["orders"]
+        assert "us-east-1/requests.json" in bundle.files
         assert not bundle.reveals("planted", *secrets_of(data))
     assert bundles["data"].missing["us-east-1b-1", "metrics"] == "It did not answer within 3 s."
     assert bundles["data"].missing["router-2", "metrics"] == "Connection refused."
     assert bundles["data"].json("us-east-1/auto-admin/settings.json")["replace_after"] == 300
     assert ("us-east-1", "list of routers") in bundles["router-1"].missing
+
+
+@pytest.mark.slow
+def test_a_frozen_router_hides_no_other(tmp_path):
+    data = tmp_path / "data"
+    with running("--port", "0", "--data", str(data), "--routers", "2") as up:
+        up.endpoint()
+        with broken(data, killed=[], frozen=["router-1"]):
+            bundle = collected(tmp_path, *target(data, "router-2"), "--timeout", "20")
+    assert bundle.processes.keys() - bundle.answered() == {"router-1"}
+    assert "us-east-1/requests.json" in bundle.files
+    assert "router-1" in bundle.missing["us-east-1", "requests"]
 
 
 def test_a_frozen_cluster_still_gives_a_file(tmp_path):
@@ -178,7 +195,7 @@ def test_each_region_has_its_folder_with_its_replicator(tmp_path):
     data = tmp_path / "data"
     regions = ("--regions", "us-east-1,eu-west-1", "--set", "regions_token=planted-regions-token")
     with running("--port", "0", "--data", str(data), *regions) as up:
-        eventually(lambda: sum("is ready at" in line for line in up.lines) == 2, timeout=60)
+        up.line_with("Trizone is ready")
         bundle = collected(tmp_path, "--data", str(data))
     assert bundle.missing == {}
     for region in ("us-east-1", "eu-west-1"):
@@ -196,5 +213,5 @@ def test_an_older_release_gives_its_status_metrics_and_levels(tmp_path):
     finally:
         up.stop()
     assert {(each["version"], each["supported_feature_level"]) for each in bundle.processes.values()} == {(None, 33)}
-    assert {part for _, part in bundle.missing} == {"version"}
+    assert {part for _, part in bundle.missing} == {"version", "requests"}
     assert bundle.summary["feature_levels"] == {"us-east-1": 33}
