@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
-from tests.support.bundles import Bundle, collected
+from tests.integration.support_bundle.bundles import Bundle, collected
 from tests.support.launching import called, finished
 from trizone.cluster.process_report import PATH, RELAY_PATH, VERSION
 

@@ -10,7 +10,7 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.support.bundles import collected
+from tests.integration.support_bundle.bundles import collected
 from tests.support.launching import Up, called, eventually, finished, is_alive, pids_of, running, version_at
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.process_report import VERSION
