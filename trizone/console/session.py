@@ -10,11 +10,13 @@ from typing import Final
 
 from trizone.client.cluster_client import ClusterClient
 from trizone.client.dynamo_client import UNSIGNED
+from trizone.client.kept_records import kept_requests
 from trizone.client.mappings import MappingClient
 from trizone.client.replicators import links_through
 from trizone.client.router_client import RouterClient
 from trizone.client.target import Endpoint
 from trizone.cluster.monitoring import request_feed
+from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.console.model.actions import ApiAction, ClientOptions, Json
 from trizone.console.model.table_view import TableDetails, with_regions
 from trizone.console.monitor import ClusterMonitor
@@ -85,6 +87,10 @@ class ConsoleSession:
     def requests(self, cursors: str) -> request_feed.FeedPage:
         """The requests that a router has answered since. Raises ClientError."""
         return self.router.ask(request_feed.FeedPage, "GET", request_feed.PATH + cursors)
+
+    def kept_requests(self, query: KeptQuery) -> tuple[list[request_feed.RequestRecord], list[str]]:
+        """The slow and failed requests of all routers, and a sentence for each silent one. Raises ClientError."""
+        return kept_requests([self.router], query)
 
     def other_regions(self) -> list[str]:
         """Empty if there are none, or this user may not ask the replicators."""

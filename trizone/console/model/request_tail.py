@@ -123,6 +123,20 @@ def request_row(record: RequestRecord) -> Cells:
     ]
 
 
+def kept_row(record: RequestRecord) -> Cells:
+    """Return the time, operation, user, explanation, outcome and duration of a slow or failed request."""
+    _, operation, _, outcome, _, duration = request_row(record)
+    attempts = (GridCell(str(each), "muted small") for each in record.nodes[:PARTS_SHOWN])
+    return [
+        GridCell(f"{datetime.fromtimestamp(record.time, UTC):%m-%d %H:%M:%S}", "muted"),
+        operation,
+        record.user or UNKNOWN,
+        lines(GridCell(str(record.timing)), *attempts, style="widest"),
+        outcome,
+        duration,
+    ]
+
+
 def shape_row(totals: ShapeTotals, all_shapes: Sequence[ShapeTotals]) -> Cells:
     """Return the operation, shape, requests, mean duration, mean units, price of a million, and share of the cost."""
     part, count = totals.part, totals.requests

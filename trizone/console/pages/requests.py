@@ -1,4 +1,4 @@
-"""Shows what applications ask of the cluster: each request, and the cost of each shape."""
+"""Shows what applications ask of the cluster: each request, the cost of each shape, and what was slow or failed."""
 
 from __future__ import annotations
 
@@ -6,8 +6,9 @@ from typing import Final
 
 from nicegui import ui
 
-from trizone.cluster.monitoring.request_feed import WATCH_ACTION
-from trizone.console.model.request_tail import RequestTail, request_row, shape_row
+from trizone.cluster.monitoring.kept_requests import KeptQuery
+from trizone.cluster.monitoring.request_feed import WATCH_ACTION, RequestRecord
+from trizone.console.model.request_tail import RequestTail, kept_row, request_row, shape_row
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.grid import CellGrid
@@ -25,6 +26,10 @@ from trizone.console.session import ConsoleSession
 from trizone.errors import AccessError
 
 POLL_S: Final = 0.5
+KEPT_POLL_S: Final = 5.0
+KEPT_SHOWN: Final = 100
+"""Of each router."""
+_NO_PERMISSION: Final = f"Watching requests needs an admin, or the permission {WATCH_ACTION}."
 _EMPTY: Final = "Run your application, and its requests appear here."
 _NO_MATCH: Final = "No request matches the filter. A table needs its exact name."
 _NO_VALUES: Final = "Keys and values are not captured. To see them, start the cluster with --set capture_values=true."
@@ -34,6 +39,45 @@ async def requests_page(frame: PageFrame) -> None:
     """Draw the page. It also records while it is hidden, because its user is then running the application."""
     text("Requests", tag="h1")
     await RequestList(frame.session).follow(frame, while_hidden=True)
+    await KeptList(frame.session).follow(frame)
+
+
+class KeptList:
+    """A card with the slow and failed requests that the routers keep, also from before the page was opened."""
+
+    def __init__(self, session: ConsoleSession) -> None:
+        self._session = session
+        with card("Slow and failed requests"):
+            with box("line"):
+                self._id = text_field("Request id").props("debounce=300")
+                self._slow = ui.checkbox("Only slow").props("dense")
+            self._grid = CellGrid(
+                ("Time (UTC)", "Operation", "User", "Where the time went", "Status"),
+                "No router keeps such a request.",
+                figures=("ms",),
+                page_rows=8,
+                row_of=kept_row,
+                on_pick=lambda details: show_document("Request", details),
+            )
+            self._problems = text(classes="warn small")
+
+    async def follow(self, frame: PageFrame) -> None:
+        """Start the polls."""
+        refresh = await frame.live(self._read, self._show, KEPT_POLL_S)
+        self._id.on_value_change(refresh)
+        self._slow.on_value_change(refresh)
+
+    def _read(self) -> tuple[list[RequestRecord], list[str]]:
+        query = KeptQuery(self._id.value.strip(), slow=bool(self._slow.value), limit=KEPT_SHOWN)
+        try:
+            return self._session.kept_requests(query)
+        except AccessError:
+            raise ValueError(_NO_PERMISSION) from None
+
+    def _show(self, found: tuple[list[RequestRecord], list[str]]) -> None:
+        records, problems = found
+        self._grid.show(reversed(records))
+        self._problems.text = " ".join(problems)
 
 
 class RequestList:
@@ -84,7 +128,7 @@ class RequestList:
             for _ in range(0 if self._pause.is_paused else self._tail.polls_due):
                 self._tail.poll(self._table.value.strip(), errors=bool(self._errors.value))
         except AccessError:
-            raise ValueError(f"Watching requests needs an admin, or the permission {WATCH_ACTION}.") from None
+            raise ValueError(_NO_PERMISSION) from None
         return self._tail.shapes  # a new list after each poll
 
     def _show(self) -> None:
