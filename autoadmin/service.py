@@ -16,6 +16,7 @@ from trizone.autoadmin.admission.policy import publish_policy
 from trizone.autoadmin.admission.service import Admission
 from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.archive.service import ArchiveService
+from trizone.autoadmin.calls.audited import OperatorAudit
 from trizone.autoadmin.calls.nodes import Nodes
 from trizone.autoadmin.calls.records import RecordCalls
 from trizone.autoadmin.calls.rows import RowRelay
@@ -124,6 +125,7 @@ class AutoAdmin:
         self.splits = SplitControl(self._control, self._records, self.admission, settings, clock)
         self._periodic += [*capacity_tasks(self.admission, settings, clock), *self.splits.tasks, *self.archive.tasks]
         self._events = EventLog()
+        self._audit = OperatorAudit(lambda: self.topology, clock)
         self._periodic += [self._tables.drop_remains, lambda _: self._record_events(clock.wall())]
         if lazy_partitions:
             self._tables.creates_lazy_partitions = True
@@ -291,22 +293,25 @@ class AutoAdmin:
         )
 
     def _handlers(self, faults: Handlers) -> Handlers:
+        of_leader: dict[str, UnaryHandler] = {
+            "Admin/CreateTable": self._tables.create,
+            "Admin/UpdateTable": self._tables.update,
+            "Admin/DeleteTable": self._tables.delete,
+            "Admin/DropTombstones": self._tables.drop_tombstones,
+            "Admin/PutUser": self._users.put,
+            "Admin/DeleteUser": self._users.delete,
+            "Admin/ChangeRecord": self._records.change,
+            "Admin/Rows": self._rows.answer,
+            SPLIT_METHOD: self.splits.request,
+            "Admin/Nodes": self._nodes.answer,
+            "Admin/Usage": self.admission.usage,
+            "Admin/HotKeys": self.admission.hot_keys,
+            ARCHIVE_METHOD: self.archive.answer,
+        }
         return Handlers(
             unary={
                 **faults.unary,
-                "Admin/CreateTable": partial(self._changed, self._tables.create),
-                "Admin/UpdateTable": partial(self._changed, self._tables.update),
-                "Admin/DeleteTable": partial(self._changed, self._tables.delete),
-                "Admin/DropTombstones": partial(self._changed, self._tables.drop_tombstones),
-                "Admin/PutUser": partial(self._changed, self._users.put),
-                "Admin/DeleteUser": partial(self._changed, self._users.delete),
-                "Admin/ChangeRecord": partial(self._changed, self._records.change),
-                "Admin/Rows": partial(self._changed, self._rows.answer),
-                SPLIT_METHOD: partial(self._changed, self.splits.request),
-                "Admin/Nodes": partial(self._changed, self._nodes.answer),
-                "Admin/Usage": partial(self._changed, self.admission.usage),
-                "Admin/HotKeys": partial(self._changed, self.admission.hot_keys),
-                ARCHIVE_METHOD: partial(self._changed, self.archive.answer),
+                **{name: partial(self._changed, self._audit.around(name, each)) for name, each in of_leader.items()},
                 "Admin/RollCall": self.node_witness.answer,
                 "Admin/Refresh": self._refresh,
                 "Admin/Status": self._status,
@@ -371,5 +376,5 @@ class AutoAdmin:
             loads=self.splits.loads(),
             key_problem=self.keys.problem,
             node_failures=self.node_witness.failures,
-            events=self._events.events,
+            events=[*self._events.events, *self._audit.events()],
         ).SerializeToString()

@@ -28,6 +28,7 @@ Handler: TypeAlias = Callable[[dict[str, Any], RequestContext], Awaitable[dict[s
 """Carries out a request that has its operation's shape, and returns the response's members. Raises ApiError."""
 
 _READING: Final = ("Get", "BatchGet", "TransactGet", "Query", "Scan", "Search", "Describe", "List")
+_ONLY_CHECKING: Final = ("ValidateTemplate",)
 
 
 def deferred(handler: Handler, *, refresh: bool = False) -> Planner:
@@ -107,7 +108,8 @@ class Api(msgspec.Struct, frozen=True, eq=False):
         spec = self.specs[name]
         may_write = not name.startswith(_READING)
         stores_time = may_write and (spec.plane == "control" or spec.group == "transaction")
-        return Operation(self, self.prefix + name, self.shapes[name], spec, may_write, stores_time)
+        is_audited = may_write and spec.plane == "control" and name not in _ONLY_CHECKING
+        return Operation(self, self.prefix + name, self.shapes[name], spec, may_write, stores_time, is_audited)
 
 
 class Operation(msgspec.Struct, frozen=True, eq=False):
@@ -120,6 +122,8 @@ class Operation(msgspec.Struct, frozen=True, eq=False):
     may_write: bool
     stores_time: bool
     """Whether it may store the router's time. Other writes are stamped by storage nodes."""
+    is_audited: bool
+    """Whether it is an administrative change, which gets a line in the audit log."""
 
     def permissions(self, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
         """For a request that has passed shape validation. Raises ApiError if it is malformed."""

@@ -48,6 +48,7 @@ class RouterMetrics(Collector):
         for outcome, count in router.executor.index_waits.outcomes.items():
             waits.add_metric((outcome,), count)
         yield waits
+        yield _omitted_lines(router)
         yield from _overload(router)
         yield from trigger_metrics(router.triggers.runners, router.catalog.topology)
         yield _gauge("connections", "Open connections of clients.", router.connections)
@@ -55,6 +56,16 @@ class RouterMetrics(Collector):
         yield _gauge("calls_retrying", "Of those, the ones that had to back off.", router.executor.count_retrying())
         yield _gauge("catalog_version", "Version of the catalog in use.", router.catalog.topology.version)
         yield _gauge("catalog_watched", "1 while auto-admin tells of changes.", int(router.catalog.watching))
+
+
+def _omitted_lines(router: Router) -> Metric:
+    omitted = CounterMetricFamily(
+        "trizone_router_log_lines_omitted", "Lines that the log's rate limits have dropped.", labels=("kind",)
+    )
+    for kind, log in router.history.logs.items():
+        omitted.add_metric((kind,), log.limit.omitted)
+    omitted.add_metric(("audit",), router.audit.log.omitted)
+    return omitted
 
 
 def _overload(router: Router) -> Iterable[Metric]:

@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
+from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -21,6 +22,7 @@ from msgspec.structs import replace
 
 from trizone.cluster.features import Feature
 from trizone.cluster.monitoring import request_feed, usage_feed
+from trizone.cluster.monitoring.audit import UNKNOWN
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
 from trizone.cluster.security.sigv4 import Request, access_key
@@ -29,6 +31,7 @@ from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operat
 from trizone.dynamo.table import Table
 from trizone.router.access.permissions import Arns
 from trizone.router.admin.call_tap import CallTap
+from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory
 from trizone.router.admin.routes import AdminRoute
 from trizone.router.api import Api, Operation, Planner, operations_by_name, operations_by_target
@@ -83,6 +86,7 @@ class Gateway:
         observer: Observer,
         faults: FaultInjector,
         history: RequestHistory,
+        audit: RequestAudit,
         admin_routes: Sequence[AdminRoute] = (),
         amend_plain: Callable[[HttpRequest, HttpResponse], HttpResponse] | None = None,
     ) -> None:
@@ -97,6 +101,7 @@ class Gateway:
         self.arns = Arns(context.region, context.account_id)
         self.guard = guard
         self.observer = observer
+        self.audit = audit
         self._faults = faults
         self._admin_routes = (
             *admin_routes,
@@ -131,12 +136,15 @@ class Gateway:
             if operation is None or received.method != b"POST":
                 operation = self._resolve(received, handler)
             handler.operation, handler.name, handler.protocol = operation, operation.name, operation.api.protocol
+            handler.is_audited = operation.is_audited
             if received.is_refused:  # shed by the HTTP layer; an earlier attempt of a retry may have written
                 raise overloaded(may_have_written=operation.may_write and may_be_retry(received.headers))
             account, handler.caller = self._authenticate(received, operation)
             handler.body = body = handler.protocol.decode(received, operation.shape)
             operation.shape.validate(body)
             handler.context = self._context_of(received, operation, account, handler.caller)
+            if operation.is_audited:
+                handler.context.invoke = partial(self.invoke, cause=received)
             if (self.feed.watched or self.usage.watched) and operation.spec.members is not None:
                 handler.context.executor = CallTap(self.executor)  # observes the calls, for the feeds
             if self._faults.active:
@@ -150,13 +158,20 @@ class Gateway:
             handler.fail_unexpectedly()
 
     async def invoke(
-        self, name: str, body: dict[str, Any], caller: Principal | None, fixed_id: str = "", is_rollback: bool = False
+        self,
+        name: str,
+        body: dict[str, Any],
+        caller: Principal | None,
+        fixed_id: str = "",
+        is_rollback: bool = False,
+        *,
+        cause: HttpRequest | None = None,
     ) -> bytes:
         """Validate, authorize and run an operation without HTTP, and return its JSON. Raises ApiError.
 
         Code that acts for a caller, such as a stack's deployment, reaches this as `RequestContext.invoke`. The request
         has a deadline of its own, and no fault but slow-table affects it. `fixed_id` and `is_rollback` are for its
-        context.
+        context. `cause` is the caller's own request, for the audit log.
         """
         assert caller is not None or self.guard is None
         operation = self._by_name[name]
@@ -165,12 +180,16 @@ class Gateway:
         handler = InternalRequestHandler(self, received, self.clock.boottime(), lambda _: None)
         handler.operation, handler.name = operation, operation.name
         handler.plan, handler.body = operation.spec.plan, body
+        handler.is_audited, handler.caller, handler.cause = operation.is_audited, caller, cause
         if self._faults.active:
             handler.plan = self._faults.wrap_internal(operation)
         handler.context = self._context_of(received, operation, caller.access_key if caller else "", caller)
         handler.context.fixed_id, handler.context.is_rollback = fixed_id, is_rollback
         handler.result = asyncio.get_running_loop().create_future()
-        self._run(handler.make_plan(), handler)
+        try:
+            self._run(handler.make_plan(), handler)
+        except ApiError as error:
+            handler.fail(error)
         return await handler.result
 
     def check_in_replica(
@@ -211,19 +230,26 @@ class Gateway:
         return True
 
     async def _serve_admin(self, route: AdminRoute, received: HttpRequest, respond: Respond) -> None:
-        """Check that the sender may use the admin route, run it, and respond."""
+        """Check that the sender may use the admin route, run it, audit it, and respond."""
+        caller, status, outcome = None, 500, UNKNOWN  # in case the task is cancelled
         try:
             if self.guard is not None:
                 request = Request(received.method, received.target, received.headers, received.body)
-                self.guard.require_admin(request, received.address, received.secure, route.action)
+                caller = self.guard.authenticate(request, received.address, received.secure)
+                self.guard.require_admin(caller, route.action)
             if len(received.body) > route.body_max:
                 raise validation(f"A request to {route.path} has at most {route.body_max:,} bytes")
             answer = HttpResponse(200, await route.serve(received), received.request_id)
+            status, outcome = 200, ""
         except ApiError as error:
             answer = with_reason(FALLBACK_PROTOCOL.encode_error(error, received.request_id, self.arns), error)
+            status, outcome = answer.status, error.type
         except Exception:
             _log.exception("request failed", extra={"request_id": received.request_id})
             answer = FALLBACK_PROTOCOL.encode_error(internal(), received.request_id, self.arns)
+        finally:
+            if (change := route.change_of(received)) is not None:
+                self.audit.add(lambda: change, received, caller, status, outcome)
         self.executor.clients.pop(received.request_id, None)
         respond(answer)
 
@@ -327,6 +353,9 @@ class Gateway:
             handler.fail(error)
         except Exception:
             handler.fail_unexpectedly()
+        except asyncio.CancelledError:
+            handler.audit(500, UNKNOWN)
+            raise
         else:
             handler.succeed(body)
         finally:

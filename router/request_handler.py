@@ -9,12 +9,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from msgspec.structs import replace
 
 from trizone.cluster.monitoring import request_feed, usage_feed
+from trizone.cluster.monitoring.audit import Change
 from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.requests.executor import CallRunner
 from trizone.cluster.requests.trails import CallTrail, CallTrails
@@ -26,6 +28,8 @@ from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.permissions import Arns
 from trizone.router.admin.call_tap import CallTap, described_parts, record_usage
+from trizone.router.admin.changes import READ_BYTES_MAX, api_change
+from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory, attempts_of, timing_of
 from trizone.router.admin.request_records import attempt_of, shortened, tables_of
 from trizone.router.api import ApiProtocol, Operation, Planner
@@ -65,6 +69,7 @@ class HandlerHost(Protocol):
     clock: Clock
     arns: Arns
     observer: Observer
+    audit: RequestAudit
     history: RequestHistory
     slow_s: float
     trails: CallTrails
@@ -79,10 +84,11 @@ class RequestHandler:
     """The state of one request. Until its body is valid, `context` is the gateway's shared `base_context`."""
 
     __slots__ = (
-        "_gateway", "_received", "_respond", "_started_at", "body", "caller", "context", "faults", "name",
-        "operation", "plan", "protocol", "replans", "reply", "request_id",
+        "_gateway", "_received", "_respond", "_started_at", "body", "caller", "context", "faults", "is_audited",
+        "name", "operation", "plan", "protocol", "replans", "reply", "request_id",
     )  # fmt: skip
 
+    cause: HttpRequest | None = None  # the client's request on whose behalf an internal one runs
     operation: Operation
     plan: Planner  # the operation's planning function, or its wrapper while faults are injected
     reply: Callable[[storage_pb2.Reply], bytes]  # turns the node's reply to a `Single` into the response body
@@ -99,6 +105,7 @@ class RequestHandler:
         self.body: dict[str, Any] = _NO_BODY
         self.replans = 0  # how often the plan turned out to be stale
         self.faults: tuple[str, ...] = ()  # the kinds of the injected faults that have hit it
+        self.is_audited = False
         self.caller: Principal | None = None  # known before the body is
 
     def make_plan(self) -> Plan:
@@ -163,6 +170,19 @@ class RequestHandler:
         _log.exception("request failed", extra={"request_id": self.request_id, "operation": self.name})
         self.fail(internal())
 
+    def audit(self, status: int, error: str) -> None:
+        """Write the request's audit line, if it is an administrative change. `error` is the error's type or ""."""
+        if self.is_audited:
+            self._gateway.audit.add(self._change, self._received, self.caller, status, error, self.cause)
+
+    def _change(self) -> Change:
+        """Describe the request, even if it was refused before its body was decoded."""
+        body = self.body
+        if body is _NO_BODY and len(self._received.body) <= READ_BYTES_MAX:
+            with suppress(Exception):  # the client must still get its answer
+                body = self.protocol.decode(self._received, self.operation.shape)
+        return api_change(self.name, body)
+
     def _is_valid(self) -> bool:
         """Return whether the request names an operation, and its body has passed that operation's shape."""
         return self.context is not self._gateway.base_context
@@ -179,6 +199,8 @@ class RequestHandler:
         gateway.observer.answered(self.name, table if type(table) is str else "", answer.status, error, total_s)
         if error or total_s >= gateway.slow_s or gateway.trails or gateway.feed.watched:
             self._record(answer.status, error, message, seconds)
+        if self.is_audited:
+            self.audit(answer.status, error)
         if gateway.usage.watched and self._is_valid():
             record_usage(gateway.usage, self.operation, self.body, self.context, error)
         self._respond(answer)
@@ -235,15 +257,18 @@ class RequestHandler:
 class InternalRequestHandler(RequestHandler):
     """The handler of a `Gateway.invoke`, whose outcome goes to the future `result`.
 
-    It reports nothing to metrics or feeds: only the client's request that caused it is counted.
+    It reports nothing to metrics or feeds: only the client's request that caused it is counted. A change gets its
+    own audit line, though.
     """
 
     result: asyncio.Future[bytes]
 
     def succeed(self, body: bytes) -> None:
+        self.audit(200, "")
         if not self.result.done():
             self.result.set_result(body)
 
     def fail(self, error: ApiError) -> None:
+        self.audit(error.status, error.type)
         if not self.result.done():
             self.result.set_exception(error)

@@ -41,6 +41,7 @@ from trizone.router.admin.kept_routes import kept_routes
 from trizone.router.admin.policy_watch import watch_policies
 from trizone.router.admin.process_routes import process_routes
 from trizone.router.admin.reachability import Reachability
+from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory
 from trizone.router.admin.routes import AdminRoute
 from trizone.router.admin.status_page import status_routes
@@ -173,7 +174,8 @@ class Router:
         if add_followers is not None:
             of_operators = [route.after(partial(add_followers, False)) for route in of_operators]
         self.history = RequestHistory(self.executor.trails, settings.slow_request_seconds)
-        kept = kept_routes(settings, transport, self._record, self.guard, self.history.kept)
+        self.audit = RequestAudit(clock)
+        kept = kept_routes(settings, transport, self._record, self.guard, self.history.kept, self.audit.log)
         routes = (self.faults.route, self.hot_keys.route, trigger_route(self.triggers), *of_operators, *kept)
         keeps_root = image_start in ("", PLAIN) and settings.root_status == 200
         self._gateway = Gateway(
@@ -183,6 +185,7 @@ class Router:
             observer=self.requests,
             faults=self.faults,
             history=self.history,
+            audit=self.audit,
             admin_routes=(*routes, dax_route(context, self.guard), AdminRoute(traffic.PATH, self._traffic.serve)),
             amend_plain=partial(health_answer, keeps_root=keeps_root) if image_start or not keeps_root else None,
         )

@@ -140,13 +140,12 @@ class Guard:
                 accesses.append(access._replace(look_up=None))
         self.authorize(caller, operation, body, final=self._is_enforcing, accesses=accesses)
 
-    def require_admin(self, request: Request, address: str, secure: bool, or_action: str = "") -> None:
-        """Authenticate a request for an admin route, and check that an admin sent it. Raises ApiError.
+    def require_admin(self, caller: Principal, or_action: str = "") -> None:
+        """Check that an admin has sent a request for an admin route. Raises ApiError.
 
         These routes concern the whole cluster, so no policy can allow them, unless the route names an `or_action`: then
         a user who is allowed that action on "*" passes too.
         """
-        caller = self.authenticate(request, address, secure)
         if or_action:
             self.check_any(caller, [AccessRequest(or_action, "*")])
         else:

@@ -24,6 +24,7 @@ from trizone.cluster.security.access import ROUTER, may_call
 from trizone.cluster.security.sigv4 import Request
 from trizone.dynamo.errors import ApiError, validation
 from trizone.router.access.guard import Guard
+from trizone.router.admin.changes import command_change
 from trizone.router.admin.routes import AdminRoute, refuse_web_pages
 from trizone.router.http.messages import HttpRequest
 
@@ -59,7 +60,11 @@ def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, 
         except ApiError as error:  # as one type, which the client does not take for a refusal of its credentials
             raise error if error.status >= 500 else validation(error.message) from None
 
-    return [AdminRoute(PATH + kind.__name__, partial(serve, kind), methods=(b"PUT",)) for kind in RELAYED]
+    def route_of(kind: type[AdminCommand[Any]]) -> AdminRoute:
+        change_of = partial(command_change, kind.__name__)
+        return AdminRoute(PATH + kind.__name__, partial(serve, kind), methods=(b"PUT",), change_of=change_of)
+
+    return list(map(route_of, RELAYED))
 
 
 def _require_signature(guard: Guard | None, received: HttpRequest, action: str) -> None:

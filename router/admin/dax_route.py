@@ -8,6 +8,7 @@ from trizone.cluster.cache_routes import BUILT_IN_KEY, DAX_ACTIONS, PATH, SERVE_
 from trizone.dynamo.access.user import User
 from trizone.router.access.credentials import KnownKey
 from trizone.router.access.guard import Guard
+from trizone.router.admin.changes import no_change
 from trizone.router.admin.routes import AdminRoute, refuse_web_pages
 from trizone.router.context import RequestContext
 from trizone.router.http.messages import HttpRequest
@@ -22,7 +23,9 @@ def dax_route(context: RequestContext, guard: Guard | None) -> AdminRoute:
         refuse_web_pages(request, "act as a cache")
         return await answer_cache(request.target, request.body, context, guard)
 
-    return AdminRoute(PATH, serve, is_prefix=True, methods=(b"PUT",), action=SERVE_ACTION, body_max=2 << 20)
+    return AdminRoute(
+        PATH, serve, is_prefix=True, methods=(b"PUT",), action=SERVE_ACTION, body_max=2 << 20, change_of=no_change
+    )
 
 
 def cache_user(secret: str) -> KnownKey:

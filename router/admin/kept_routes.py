@@ -7,7 +7,9 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from trizone.cluster.clients.survey import connected_routers
+from trizone.cluster.monitoring.audit import AuditLog
 from trizone.cluster.monitoring.kept_requests import (
+    AUDIT_PATH,
     REQUESTS_PATH,
     ROUTERS_PATH,
     KeptPage,
@@ -26,7 +28,12 @@ from trizone.router.http.messages import HttpRequest
 
 
 def kept_routes(
-    settings: RouterSettings, transport: Transport, own: RouterRecord, guard: Guard | None, kept: KeptRequests
+    settings: RouterSettings,
+    transport: Transport,
+    own: RouterRecord,
+    guard: Guard | None,
+    kept: KeptRequests,
+    audit: AuditLog,
 ) -> list[AdminRoute]:
     """Return the routes. `own` is this router's record, whose addresses are set once it listens."""
 
@@ -44,7 +51,11 @@ def kept_routes(
         may_read = guard.table_filter(request, received.address, received.secure) if guard else None
         return page(received, lambda query: kept.select(query, may_read))
 
+    async def changes(received: HttpRequest) -> bytes:
+        return page(received, lambda _: audit.records())
+
     return [
+        AdminRoute(AUDIT_PATH, changes, is_prefix=True),
         AdminRoute(ROUTERS_PATH, routers, action=WATCH_ACTION),
         AdminRoute(REQUESTS_PATH, requests, is_prefix=True, action=WATCH_ACTION),
     ]

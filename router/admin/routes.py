@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
+from trizone.cluster.monitoring.audit import Change
 from trizone.dynamo.errors import ApiError
+from trizone.router.admin.changes import route_change
 from trizone.router.http.messages import HttpRequest
 
 
@@ -13,6 +15,7 @@ class AdminRoute(NamedTuple):
     """`serve` returns JSON or raises ApiError. With `is_prefix` the route has every target that starts with `path`.
 
     A user whose policy allows `action` on "*" needs not be an admin. A body above `body_max` never reaches `serve`.
+    `change_of` describes a request for the audit log, or returns None if it needs no line.
     """
 
     path: str
@@ -21,6 +24,7 @@ class AdminRoute(NamedTuple):
     methods: tuple[bytes, ...] = (b"GET",)
     action: str = ""
     body_max: int = 64 << 10
+    change_of: Callable[[HttpRequest], Change | None] = route_change
 
     def matches(self, request: HttpRequest) -> bool:
         """Whether the request is for this route."""

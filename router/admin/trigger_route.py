@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from trizone.cluster.catalog.mappings import HOST_PATH
+from trizone.router.admin.changes import no_change
 from trizone.router.admin.routes import AdminRoute, refuse_web_pages
 from trizone.router.http.messages import HttpRequest
 from trizone.router.triggers.service import RouterTriggers
@@ -15,4 +16,4 @@ def trigger_route(triggers: RouterTriggers) -> AdminRoute:
         refuse_web_pages(request, "run triggers")
         return await triggers.serve(request.target, request.body)
 
-    return AdminRoute(HOST_PATH, serve, is_prefix=True, methods=(b"PUT",), body_max=8 << 20)
+    return AdminRoute(HOST_PATH, serve, is_prefix=True, methods=(b"PUT",), body_max=8 << 20, change_of=no_change)

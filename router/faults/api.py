@@ -42,6 +42,7 @@ from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock
 from trizone.dynamo.errors import validation
+from trizone.router.admin.changes import fault_change
 from trizone.router.admin.routes import AdminRoute, refuse_web_pages
 from trizone.router.api import Operation, Planner
 from trizone.router.catalog import RouterCatalog
@@ -87,7 +88,8 @@ class RouterFaults:
         self.active = False
         self.events = InjectedEvents()
         self.batches = BatchFaults(agent)
-        self.route = AdminRoute(PATH, self._serve, is_prefix=True, methods=(b"GET", b"PUT", b"DELETE", b"PATCH"))
+        methods = (b"GET", b"PUT", b"DELETE", b"PATCH")
+        self.route = AdminRoute(PATH, self._serve, is_prefix=True, methods=methods, change_of=fault_change)
         self._agent = agent
         self._catalog = catalog
         self._executor = executor

@@ -31,7 +31,7 @@ _HEADINGS = ("time", "operation", "table", "status", "ms", "error")
 def define_requests(requests: Parser) -> None:
     """Define `trizone requests`."""
     kept = requests.add_mutually_exclusive_group()
-    kept.add_argument("--id", metavar="ID", type=_request_id, help="explain the slow or failed request with this id")
+    kept.add_argument("--id", metavar="ID", type=_request_id, help="explain a slow or failed request (default: watch)")
     kept.add_argument("--slow", action="store_true", help="list the recent slow requests, and end")
     kept.add_argument("--recent", action="store_true", help="list the recent slow and failed requests, and end")
     requests.add_argument("--table", metavar="NAME", help="show only the requests to this table (default: all)")

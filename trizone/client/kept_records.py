@@ -1,4 +1,4 @@
-"""Collects what the routers of a cluster keep in memory, such as their slow and failed requests.
+"""Collects what the routers of a cluster keep in memory: their slow and failed requests, and audit records.
 
 Each router is asked at an address of its own if this machine reaches one. Otherwise the shared endpoint is asked again
 and again, on new connections, until every router has answered or the tries are used up.
@@ -18,7 +18,15 @@ from msgspec.structs import replace
 
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
-from trizone.cluster.monitoring.kept_requests import REQUESTS_PATH, ROUTERS_PATH, KeptPage, KeptQuery, RouterIdentity
+from trizone.cluster.monitoring.audit import AuditRecord
+from trizone.cluster.monitoring.kept_requests import (
+    AUDIT_PATH,
+    REQUESTS_PATH,
+    ROUTERS_PATH,
+    KeptPage,
+    KeptQuery,
+    RouterIdentity,
+)
 from trizone.cluster.monitoring.request_feed import RequestRecord
 from trizone.errors import AccessError, ClientError, RefusedError
 from trizone.router.http.messages import CLUSTER_HEADER
@@ -65,6 +73,19 @@ def kept_requests_report(client: ClusterClient) -> dict[str, Any]:
     collected = collect(client.routers, REQUESTS_PATH, KeptPage[RequestRecord], KeptQuery())
     requests = [msgspec.to_builtins(each.without_data()) for each in _merged(collected)]
     return {"requests": requests, "routers": list(collected.by_router), "problems": collected.problems}
+
+
+def audit_records(routers: Sequence[RouterClient]) -> Collected[AuditRecord]:
+    """Return the latest audit records of all routers. Only admins may. Raises ClientError."""
+    return collect(routers, AUDIT_PATH, KeptPage[AuditRecord], KeptQuery())
+
+
+def audit_report(client: ClusterClient) -> dict[str, Any]:
+    """Return the routers' audit records as `kept_requests_report` does the requests, but under `changes`."""
+    collected = audit_records(client.routers)
+    records = sorted((each for kept in collected.by_router.values() for each in kept), key=lambda each: each.time)
+    changes = msgspec.to_builtins(records)
+    return {"changes": changes, "routers": list(collected.by_router), "problems": collected.problems}
 
 
 def _merged(collected: Collected[RequestRecord]) -> list[RequestRecord]:

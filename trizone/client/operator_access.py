@@ -4,7 +4,10 @@ TLS.
 
 from __future__ import annotations
 
+import dataclasses
+import getpass
 import os
+import socket
 import time
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
@@ -49,7 +52,16 @@ def operator_security(settings: Settings) -> Security:
         files = {**files_of(folder, OPERATOR), "tls_authorities": settings.tls_authorities}
         settings = msgspec.structs.replace(settings, **files)
     with typed_errors():
-        return security_of(settings, OPERATOR, time.time)
+        return dataclasses.replace(security_of(settings, OPERATOR, time.time), login=_login())
+
+
+def _login() -> str:
+    """Return USER@HOST of this process."""
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):  # a container may run as an id that has no name
+        user = str(os.getuid())
+    return f"{user}@{socket.gethostname()}"
 
 
 @asynccontextmanager

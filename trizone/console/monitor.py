@@ -8,6 +8,7 @@ import time
 from typing import Final
 
 from trizone.client.cluster_client import ClusterClient
+from trizone.client.kept_records import audit_records
 from trizone.cluster.clients.survey import PATH, QUICK_PATH
 from trizone.cluster.faults.model import DEFAULT_SECONDS, FaultStatus
 from trizone.cluster.monitoring import traffic
@@ -68,6 +69,15 @@ class ClusterMonitor:
         oldest = now - traffic.STEP_S * traffic.STEPS_KEPT
         self._traffic = {name: each for name, each in (self._traffic | reached).items() if each[0] > oldest}
         return traffic_charts(((now - at, page) for at, page in self._traffic.values()), routers)
+
+    def audit_events(self) -> list[tuple[float, str]]:
+        """Return the time and text of the routers' audit records, and a note for each silent router. Blocks."""
+        try:
+            collected = audit_records(self._client.routers)
+        except ClientError:  # an older router has no records, and `picture` reports an outage or a refusal
+            return []
+        notes = [(time.time(), f"Changes may be missing here. {each}") for each in collected.problems]
+        return [(each.time, str(each)) for records in collected.by_router.values() for each in records] + notes
 
     def check_admin(self) -> None:
         """Ask a router for a page that only admins get, bypassing the cache. Blocks, and raises ClientError."""

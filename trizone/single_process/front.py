@@ -10,16 +10,19 @@ import socket
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from functools import partial
+from itertools import count
 from typing import Final, TypeVar
 
 import msgspec
 
 from trizone.client.server_routes import CLOCK_PATH, RESET_PATH, AdvanceRequest, ClockReply, ResetRequest
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
+from trizone.cluster.monitoring.audit import Change
 from trizone.cluster.net.listener import Listener
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import ApiError, internal, unavailable, validation
+from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.routes import refuse_web_pages
 from trizone.router.http.cross_origin import CrossOrigin
 from trizone.router.http.limits import Limits
@@ -54,6 +57,8 @@ class Front:
         self._options = options
         self._tasks = Tasks()
         self._changes = 0
+        self._audit = RequestAudit(SystemClock())
+        self._numbers = count(1)  # of request ids
 
     @asynccontextmanager
     async def serving(self, bound: socket.socket) -> AsyncIterator[None]:
@@ -105,7 +110,7 @@ class Front:
                 self.pass_on(self.tenants.of(owner), request, respond)
         except ApiError as error:
             request.leave_intake()
-            respond(error_response(error))
+            self._answer(request, respond, error)
 
     def _guard(self, request: HttpRequest) -> None:
         refuse_web_pages(request, "use faults, resets or the clock")
@@ -117,14 +122,24 @@ class Front:
 
     async def _serve(self, key: str, request: HttpRequest, respond: Respond) -> None:
         try:
-            respond(HttpResponse(200, msgspec.json.encode(await self._perform(key, request)), "0"))
+            self._answer(request, respond, msgspec.json.encode(await self._perform(key, request)))
         except ApiError as error:
-            respond(error_response(error))
+            self._answer(request, respond, error)
         except Exception:
             _log.exception("request failed")
-            respond(error_response(internal()))
+            self._answer(request, respond, internal())
         finally:
             self._changes -= 1
+
+    def _answer(self, request: HttpRequest, respond: Respond, result: bytes | ApiError) -> None:
+        """Respond to a request that no cluster has served, and audit it if it is a reset or sets the clock."""
+        answer = error_response(result) if isinstance(result, ApiError) else HttpResponse(200, result, "0")
+        if request.target.startswith(_ROUTES):
+            request.request_id = answer.request_id = f"server-{next(self._numbers)}"
+            change = Change("AdvanceClock" if request.target.startswith(CLOCK_PATH.encode()) else "Reset")
+            error = result.type if isinstance(result, ApiError) else ""
+            self._audit.add(lambda: change, request, None, answer.status, error)
+        respond(answer)
 
     async def _perform(self, key: str, request: HttpRequest) -> object:
         if request.method not in (b"PUT", b"POST") or request.target not in _ROUTES:

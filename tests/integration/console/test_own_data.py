@@ -13,6 +13,7 @@ from tests.integration.console.user import choose, fill, press, section
 from tests.support.launching import eventually, running
 from trizone.client import connect
 from trizone.console.model import forms
+from trizone.dynamo.errors import ApiError
 from trizone.faults import Faults
 
 pytestmark = pytest.mark.slow
@@ -156,3 +157,16 @@ def test_the_first_page_of_events_has_room_for_a_failure_and_its_elections(page,
             eventually(lambda: count("is down") > count("is up again"))
     visit(page, url)
     expect(section(page, "Events").locator("tbody tr").nth(7)).to_be_visible()
+
+
+def test_changes_and_failed_requests_from_before_a_page_was_opened_are_shown(page, url, api):
+    api.create_and_wait(forms.new_table("audited", "", "pk", "S", "sk", "N").request)
+    with pytest.raises(ApiError):
+        api.call("DeleteItem", TableName="audited", Key=key("a"), ConditionExpression="attribute_exists(pk)")
+    visit(page, url)
+    expect(section(page, "Events")).to_contain_text("CreateTable audited")
+    visit(page, f"{url}/requests")
+    kept = section(page, "Slow and failed requests")
+    expect(kept).to_contain_text("audited partition")
+    kept.get_by_label("Request id").fill("unknown")
+    expect(kept.get_by_text("No router keeps such a request.")).to_be_visible()

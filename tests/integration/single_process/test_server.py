@@ -13,6 +13,7 @@ from botocore.config import Config
 from tests.support.endpoint import Http, connect, key, new_table
 from tests.support.launching import called, eventually, finished, running
 from trizone.__main__ import main, parser
+from trizone.cluster.monitoring.log_lines import AUDIT_LOGGER
 from trizone.dynamo.errors import ApiError
 from trizone.faults import Faults
 from trizone.router.http.messages import HttpRequest
@@ -260,3 +261,17 @@ def test_the_console_starts_and_ends_with_the_server():
         assert console.request("GET", "/", None, {}).status == 200
         (child,) = Path(f"/proc/{up.process.pid}/task/{up.process.pid}/children").read_text().split()
         assert (up.stop(), Path(f"/proc/{child}").exists()) == (0, False)
+
+
+async def test_resets_and_advances_of_the_clock_are_audited(caplog):
+    caplog.set_level("INFO", AUDIT_LOGGER)
+    server, answers = front.Front(ServerOptions()), asyncio.Queue()
+    expected = []
+    try:
+        for path, operation, outcome in (("reset", "Reset", "ok"), ("clock", "AdvanceClock", "ValidationException")):
+            server._handle(HttpRequest(b"PUT", f"/trizone/{path}".encode(), {}, b"{}"), answers.put_nowait)
+            expected.append((operation, outcome, (await answers.get()).request_id))
+    finally:
+        await server.close()
+    lines = [each for each in caplog.records if each.name == AUDIT_LOGGER]
+    assert [(each.operation, each.outcome, each.request_id) for each in lines] == expected

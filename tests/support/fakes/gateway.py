@@ -16,6 +16,7 @@ from trizone.cluster.requests.trails import CallTrails
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.router.access.permissions import on_table
+from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory
 from trizone.router.api import OperationSpec, operations_by_name
 from trizone.router.apis.dynamodb import DYNAMODB
@@ -70,7 +71,15 @@ def gateway_of(apis=APIS, *, observer=None, admin_routes=(), **context) -> Gatew
     trails = built.executor.trails if isinstance(built.executor, Executor) else CallTrails()
     history = RequestHistory(trails, built.settings.slow_request_seconds)
     observer = observer or RequestMetrics()
-    return Gateway(apis, built, observer=observer, faults=faults, history=history, admin_routes=admin_routes)
+    return Gateway(
+        apis,
+        built,
+        observer=observer,
+        faults=faults,
+        history=history,
+        audit=RequestAudit(built.clock),
+        admin_routes=admin_routes,
+    )
 
 
 class NoNodes:

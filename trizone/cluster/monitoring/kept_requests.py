@@ -18,6 +18,7 @@ from trizone.dynamo.errors import validation
 PATH: Final = "/trizone/kept/"
 ROUTERS_PATH: Final = PATH + "routers"
 REQUESTS_PATH: Final = PATH + "requests"
+AUDIT_PATH: Final = PATH + "audit"
 SLOW_S: Final = 0.25
 """A request that takes this long is kept. A failover delays requests by about twice as much."""
 KeptKind: TypeAlias = Literal["server error", "slow", "client error", "shed"]

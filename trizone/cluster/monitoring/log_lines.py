@@ -14,6 +14,7 @@ import msgspec
 request_id: ContextVar[str] = ContextVar("request_id", default="")
 """x-amzn-requestid of the request that is being worked on; empty outside of one."""
 
+AUDIT_LOGGER = "trizone.audit"
 WORD_LENGTH_MAX = 400
 _LIKE_A_TIME = re.compile(r"(?<=[\r\n])(?=[0-9])")
 
@@ -87,9 +88,13 @@ class ConsoleFormatter(logging.Formatter):
 
 
 def configure_logging(format: str, level: str, service: str) -> None:  # noqa: A002
-    """Send all logs to stderr. `format` is "json" or "console", `level` a level's name in small letters."""
+    """Send all logs to stderr. `format` is "json" or "console", `level` a level's name in small letters.
+
+    Audit lines are written at every level.
+    """
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(JsonFormatter(service) if format == "json" else ConsoleFormatter(service))
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level.upper())
+    logging.getLogger(AUDIT_LOGGER).setLevel(logging.INFO)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
+from urllib.parse import quote, unquote
 
 # Silence gRPC's core on stderr; this module reports those failures as errors.
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")
@@ -19,6 +20,7 @@ if version("grpcio").startswith(("1.80.", "1.81.", "1.82.")):
 import grpc
 from grpc import aio
 
+from trizone.cluster.monitoring.audit import CallingOperator
 from trizone.cluster.security.access import PROOF_KEY, REGIONS, may_call, proof, proves, roles_named, server_name
 from trizone.cluster.settings import ReplicatorSettings, Settings
 
@@ -27,17 +29,23 @@ if TYPE_CHECKING:
 
 TOLD_MAX = 1_000
 """The maximum number of logged rejections, so that an attacker cannot fill the disk."""
+LOGIN_KEY = "trizone-login"
+"""The metadata in which a command names its user and machine, for the audit log. Older versions ignore it."""
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
 class Security:
-    """A process's credentials, and those that it requires of callers. If empty, it accepts every caller."""
+    """A process's credentials, and those that it requires of callers. If empty, it accepts every caller.
+
+    `login` is USER@HOST in an operator's command.
+    """
 
     join_token: str = ""
     credentials: TlsCredentials | None = None
     regions_token: str = ""
+    login: str = ""
 
     def token_for(self, method: str) -> str:
         """The secret that a call of the method proves; empty for none."""
@@ -96,9 +104,10 @@ class CallerCredentials:
         self._told: set[tuple[str, str]] = set()
 
     def metadata(self, method: str) -> tuple[tuple[str, str], ...] | None:
-        """The proof of the join token, if there is one."""
-        token = self._security.token_for(method)
-        return ((PROOF_KEY, proof(token, method)),) if token else None
+        """The proof of the join token and the operator's login, as far as there are any."""
+        token, login = self._security.token_for(method), self._security.login
+        proven = ((PROOF_KEY, proof(token, method)),) if token else ()
+        return (*proven, (LOGIN_KEY, quote(login, errors="replace"))) if login else proven or None
 
     def expected_name(self, method: str) -> str:
         """The name that the server's certificate must have; empty without TLS."""
@@ -123,6 +132,13 @@ def _connection_problem(details: str) -> str:
     if "tls handshake failed" in details or "ssl handshake failed" in details:
         return "no TLS handshake: it lacks TLS, or a certificate has expired or is from another authority"
     return "it is unreachable, hangs, or closes the connection" if "handshake" in details else ""
+
+
+def operator_of(context: aio.ServicerContext[bytes, bytes]) -> CallingOperator:
+    """Return the login that a call claims, and the address that it comes from."""
+    login = next((str(value) for key, value in context.invocation_metadata() or () if key == LOGIN_KEY), "")
+    host = unquote(context.peer()).partition(":")[2].rpartition(":")[0]  # of ipv4:HOST:PORT or ipv6:[HOST]:PORT
+    return CallingOperator(unquote(login), host.strip("[]"))
 
 
 class Gate:

@@ -12,12 +12,20 @@ from functools import partial
 from typing import Any, TypeAlias
 from weakref import WeakSet
 
-from trizone.cluster.net.grpc_security import CallerCredentials, Gate, Security, secure_channel, server_credentials  # isort: split
+from trizone.cluster.net.grpc_security import (
+    CallerCredentials,
+    Gate,
+    Security,
+    operator_of,
+    secure_channel,
+    server_credentials,
+)  # isort: split
 
 # Imported first: it must configure gRPC's core before that is loaded.
 import grpc
 from grpc import aio
 
+from trizone.cluster.monitoring.audit import calling_operator
 from trizone.cluster.net.handler_tasks import HandlerTasks, guarded
 from trizone.cluster.net.listener import bind_failure
 from trizone.cluster.net.local_streams import LocalServer, LocalStream, connect
@@ -224,6 +232,8 @@ class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
         async def serve(message: bytes, context: aio.ServicerContext[bytes, bytes]) -> bytes:
             if not self._gate.lets_in(method, context):
                 await self._gate.refuse(method, context, known=True)
+            if method.startswith("Admin/"):
+                calling_operator.set(operator_of(context))
             task = self.running.start(guarded(method, handler, message))
             answer = await asyncio.shield(task)
             if answer is None:

@@ -36,6 +36,7 @@ CHECK_S: Final = 0.26
 """Every second check finds the shared picture old."""
 FIGURES_S: Final = 2.0
 """How often the figures of a busy cluster are drawn. Nodes report their load no more often."""
+AUDIT_S: Final = 5.0
 LEGEND_TABLES_MAX: Final = 8
 
 
@@ -44,6 +45,7 @@ async def cluster_page(frame: PageFrame) -> None:
     page, monitor = _ClusterMap(frame), frame.session.monitor
     await frame.live(monitor.picture, page.show, CHECK_S)
     await frame.live(monitor.traffic, page.show_traffic, STEP_S)
+    await frame.live(monitor.audit_events, page.show_audit, AUDIT_S)
 
 
 class _ClusterMap:
@@ -52,6 +54,8 @@ class _ClusterMap:
         self._cards: dict[str, _NodeCard] = {}
         self._layout: object = None
         self._drawn_at = 0.0
+        self._cluster_events: list[tuple[float, str]] = []
+        self._audit_events: list[tuple[float, str]] = []
         with box("line"):
             text("Cluster", tag="h1")
             self._health = text().props("role=status")
@@ -86,7 +90,7 @@ class _ClusterMap:
             with card("Events"):
                 self._events = CellGrid(
                     ("Event", "Time"),
-                    "Elections and failures appear here.",
+                    "Elections, failures and administrative changes appear here.",
                     page_rows=12,  # the elections after one failure and return take six rows or more
                     row_of=lambda event: [GridCell(event[1], "wrapped"), GridCell(time_text(event[0]), "muted")],
                 )
@@ -122,10 +126,18 @@ class _ClusterMap:
             self._cards[name].show(node, faults_allowed=allowed)
         chips = (chip for node in picture.nodes.values() for chip in node.chips if chip.table)
         self._legend.show(sorted({(chip.table.partition("/")[0], chip.colour) for chip in chips}))
-        self._events.show(picture.events)
+        self._cluster_events = picture.events
+        self._show_events()
         self._work.show(picture.work_rows())
         self._services.show(picture.service_rows())
         self._show_partitions()
+
+    def show_audit(self, events: list[tuple[float, str]]) -> None:
+        self._audit_events = events
+        self._show_events()
+
+    def _show_events(self) -> None:
+        self._events.show(sorted([*self._cluster_events, *self._audit_events], key=lambda each: -each[0]))
 
     def _show_partitions(self) -> None:
         self._partitions.show(self._picture.partitions(self._filter.value.strip()))

@@ -1,0 +1,59 @@
+"""Writes the audit line of a request that a router has answered."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+from trizone.cluster.monitoring.audit import OK, AuditLog, AuditRecord, Change
+from trizone.cluster.runtime.clock import Clock
+from trizone.router.http.messages import HttpRequest
+
+if TYPE_CHECKING:
+    from trizone.router.access.principal import Principal
+
+_CLAIMED_KEY: Final = re.compile(rb"Credential=([^/ ]{1,32})/[0-9]{8}/")
+"""Too short for a secret of 40 characters, which a client may send in place of its key by mistake."""
+
+
+class RequestAudit:
+    """Adds HTTP requests to an audit `log`."""
+
+    def __init__(self, clock: Clock) -> None:
+        self.log = AuditLog()
+        self._clock = clock
+
+    def add(
+        self,
+        change: Callable[[], Change],
+        received: HttpRequest,
+        caller: Principal | None,
+        status: int,
+        error: str,
+        cause: HttpRequest | None = None,
+    ) -> None:
+        """Log a request's outcome. `error` is the error's type or "". `cause` is the request on whose behalf it ran.
+
+        A server error counts as a change, because that may have been made.
+        """
+        sent = cause or received
+
+        def describe() -> AuditRecord:
+            found = _CLAIMED_KEY.search(sent.headers.get(b"authorization", b""))
+            claimed = found[1].decode("latin-1") if found else ""
+            return AuditRecord(
+                time=self._clock.wall(),
+                **change()._asdict(),
+                outcome=error or OK,
+                user=caller.user if caller else "",
+                access_key=(caller.access_key if caller else "") or claimed,
+                address=sent.address,
+                request_id=received.request_id,
+                via=cause.request_id if cause else "",
+            )
+
+        if received.is_refused or 400 <= status < 500:
+            self.log.add_refusal(self._clock.boottime(), describe, is_verified=bool(caller and caller.user))
+        else:
+            self.log.add_change(describe())

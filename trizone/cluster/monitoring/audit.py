@@ -1,0 +1,110 @@
+"""The audit log: one line for each administrative change or refused attempt, and the latest of them in memory."""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Callable
+from contextvars import ContextVar
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import asdict, replace
+
+from trizone.cluster.monitoring.log_lines import AUDIT_LOGGER, log_word
+from trizone.cluster.monitoring.slow_log import LineLimit
+
+OK: Final = "ok"
+UNKNOWN: Final = "unknown"
+"""The outcome of a change that was interrupted, and may have been made."""
+RECORDS_KEPT: Final = 200
+"""Of changes, and as many of refusals."""
+REFUSALS_BURST: Final = 200
+
+_log = logging.getLogger(AUDIT_LOGGER)
+
+
+class Change(NamedTuple):
+    """What a request asks for. `detail` says more about it, but never holds a secret or a part of an item."""
+
+    operation: str
+    resource: str = ""
+    detail: str = ""
+
+
+class CallingOperator(NamedTuple):
+    """Who has called a process directly. `login` is what a command says of itself, and "" for other callers."""
+
+    login: str = ""
+    address: str = ""
+
+
+calling_operator: ContextVar[CallingOperator | None] = ContextVar("calling_operator", default=None)
+"""Set by the transport while it serves a call to auto-admin."""
+
+
+class AuditRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """One change or attempt. `time` is in seconds since the epoch, and `outcome` is `OK`, `UNKNOWN` or an error's type.
+
+    `user` is empty unless a signature has proved it, and then `access_key` is only the one that the request claims.
+    `via` is the id of the request that has caused this one, such as a stack's deployment.
+    """
+
+    time: float
+    operation: str
+    resource: str = ""
+    detail: str = ""
+    outcome: str
+    user: str = ""
+    access_key: str = ""
+    address: str = ""
+    request_id: str = ""
+    via: str = ""
+
+    def __str__(self) -> str:
+        sender = self.user or ("an unverified sender" if self.access_key else "an anonymous sender")
+        parts = (
+            f"{self.operation} {self.resource}".strip(),
+            f"({self.detail})" if self.detail else "",
+            f"by {sender}",
+            f"with key {self.access_key}" if self.access_key else "",
+            f"from {self.address}" if self.address else "",
+        )
+        return f"{' '.join(filter(None, parts))}: {self.outcome}, request {self.request_id}"
+
+
+class AuditLog:
+    """Writes a process's audit lines. Only those of refusals are limited, and the next line counts the omitted ones.
+
+    Verified senders have a limit of their own, so that a stranger's flood does not hide their refusals.
+    """
+
+    def __init__(self) -> None:
+        self._limits = {is_verified: LineLimit(REFUSALS_BURST) for is_verified in (False, True)}
+        self._changes: deque[AuditRecord] = deque(maxlen=RECORDS_KEPT)
+        self._refusals: deque[AuditRecord] = deque(maxlen=RECORDS_KEPT)
+
+    @property
+    def omitted(self) -> int:
+        """The number of refusals that got no line."""
+        return sum(each.omitted for each in self._limits.values())
+
+    def records(self) -> list[AuditRecord]:
+        """Return the latest changes and refusals, oldest first."""
+        return sorted((*self._changes, *self._refusals), key=lambda each: each.time)
+
+    def add_change(self, record: AuditRecord) -> None:
+        """Log a change that was made, or may have been."""
+        self._changes.append(self._write(record))
+
+    def add_refusal(self, now: float, describe: Callable[[], AuditRecord], *, is_verified: bool) -> None:
+        """Log a refused attempt at the boottime `now`, or count it as omitted."""
+        if self._limits[is_verified].admits(now):
+            self._refusals.append(self._write(describe()))
+
+    def _write(self, record: AuditRecord) -> AuditRecord:
+        """Log the record, and return it with its texts made harmless."""
+        words = {name: log_word(each) for name, each in asdict(record).items() if isinstance(each, str) and each}
+        omitted = sum(each.take_unreported() for each in self._limits.values())
+        _log.info("audit", extra=words | ({"omitted": omitted} if omitted else {}))
+        return replace(record, **words)
