@@ -13,7 +13,7 @@ import boto3
 import pytest
 
 from tests.integration.faults.programs import NO_RETRIES, create_table, definition, ids, put
-from tests.support.launching import eventually, is_alive, running
+from tests.support.launching import eventually, finished, is_alive, running
 from trizone.__main__ import main
 from trizone.client import connect
 from trizone.client.target import parse_endpoint
@@ -145,6 +145,12 @@ def test_the_leader_of_a_table_is_stopped_and_replaced(data, fault, kind):
     assert (ids(client, table), node in leaders(data, table)) == ("ab", False)
 
 
+def are_leaders_level(data):
+    """Leaders are balanced over all partitions, the ledger's included, and not within a table."""
+    counts = Counter(each.leader for each in connect(data).status().partitions)
+    return None not in counts and len(counts) == 3 and max(counts.values()) - min(counts.values()) <= 1
+
+
 @pytest.mark.slow
 def test_a_key_or_an_index_chooses_among_spread_leaders(tmp_path):
     with running("--data", str(tmp_path), *SMALL, "--leaders", "spread") as up:
@@ -168,9 +174,7 @@ def test_a_key_or_an_index_chooses_among_spread_leaders(tmp_path):
         )
         with faults.kill(table="spread", key={"id": "a"}) as killed:
             assert killed.node == holder.leader
-        # Leaders move until each node has two. They are balanced over all partitions, not within a table.
-        level = {f"us-east-1{zone}-1": 2 for zone in "abc"}
-        eventually(lambda: leaders(tmp_path, "spread") + leaders(tmp_path, "spread/global") == level, 60)
+        eventually(lambda: are_leaders_level(tmp_path), 60)
         before = leaders(tmp_path, "spread/global")
         with faults.kill(table="spread", index="global") as killed:
             assert before[killed.node] == max(before.values())
@@ -272,3 +276,15 @@ def test_a_starved_node_with_a_hung_disk_stops_cleanly(data, fault):
     os.kill(pid, signal.SIGTERM)
     eventually(lambda: not is_alive(pid))
     eventually(lambda: "last run: clean" in (data / "logs" / f"{NODE}.log").read_text())
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("fault")
+@pytest.mark.parametrize("name", ["wrong-clocks", "sick-node"])
+def test_a_shipped_scenario_chooses_one_of_two_routers(data, tmp_path, name):
+    outputs = ("--report", str(tmp_path / "html"), "--json", str(tmp_path / "json"))
+    result = finished("scenario", "run", name, "--endpoint", endpoint(data), *outputs, timeout=200)
+    assert result.returncode != 2, result
+    report = json.loads((tmp_path / "json").read_text())
+    assert "process=router-1 at " in str(report["faults"])
+    assert {each["name"] for each in report["checks"] if not each["passed"]} <= {"write_pause", "read_pause"}
