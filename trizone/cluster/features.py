@@ -135,6 +135,10 @@ class Feature(IntEnum):
     SICKNESS_FAULTS = 36
     """The faults slow-disk, slow-node and cut-link, whose options an older process cannot decode."""
 
+    IMPAIRED_NODES = 37
+    """Nodes exchange vitals, refuse eventually consistent reads that another replica should answer, and serve
+    `Storage/Relay`. An older router would never accept a stale answer, not even from the last running node."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

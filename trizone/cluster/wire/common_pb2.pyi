@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Refusal(_message.Message):
-    __slots__ = ("reason", "leader_node", "epoch", "schema_version", "detail", "split")
+    __slots__ = ("reason", "leader_node", "epoch", "schema_version", "detail", "split", "impaired", "stale_at")
     class Reason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         UNSPECIFIED: _ClassVar[Refusal.Reason]
@@ -43,13 +43,17 @@ class Refusal(_message.Message):
     SCHEMA_VERSION_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
     SPLIT_FIELD_NUMBER: _ClassVar[int]
+    IMPAIRED_FIELD_NUMBER: _ClassVar[int]
+    STALE_AT_FIELD_NUMBER: _ClassVar[int]
     reason: Refusal.Reason
     leader_node: int
     epoch: int
     schema_version: int
     detail: str
     split: Split
-    def __init__(self, reason: _Optional[_Union[Refusal.Reason, str]] = ..., leader_node: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., detail: _Optional[str] = ..., split: _Optional[_Union[Split, _Mapping]] = ...) -> None: ...
+    impaired: bool
+    stale_at: int
+    def __init__(self, reason: _Optional[_Union[Refusal.Reason, str]] = ..., leader_node: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., detail: _Optional[str] = ..., split: _Optional[_Union[Split, _Mapping]] = ..., impaired: bool = ..., stale_at: _Optional[int] = ...) -> None: ...
 
 class Split(_message.Message):
     __slots__ = ("cut", "left", "right")

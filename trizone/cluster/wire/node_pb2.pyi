@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Report(_message.Message):
-    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "disk_size", "disk_reserve", "disk_id", "short_of_space", "encrypted", "has_key_service", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level", "resumes", "stamp", "clocks")
+    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "disk_size", "disk_reserve", "disk_id", "short_of_space", "encrypted", "has_key_service", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level", "resumes", "stamp", "clocks", "impairment", "broken_links")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
@@ -35,6 +35,8 @@ class Report(_message.Message):
     RESUMES_FIELD_NUMBER: _ClassVar[int]
     STAMP_FIELD_NUMBER: _ClassVar[int]
     CLOCKS_FIELD_NUMBER: _ClassVar[int]
+    IMPAIRMENT_FIELD_NUMBER: _ClassVar[int]
+    BROKEN_LINKS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     node: _common_pb2.NodeRecord
     incarnation: int
@@ -61,7 +63,31 @@ class Report(_message.Message):
     resumes: bool
     stamp: bytes
     clocks: _containers.RepeatedCompositeFieldContainer[ClockState]
-    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: bool = ..., encrypted: bool = ..., has_key_service: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: bool = ..., stamp: _Optional[bytes] = ..., clocks: _Optional[_Iterable[_Union[ClockState, _Mapping]]] = ...) -> None: ...
+    impairment: ImpairmentReport
+    broken_links: _containers.RepeatedCompositeFieldContainer[BrokenLink]
+    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: bool = ..., encrypted: bool = ..., has_key_service: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: bool = ..., stamp: _Optional[bytes] = ..., clocks: _Optional[_Iterable[_Union[ClockState, _Mapping]]] = ..., impairment: _Optional[_Union[ImpairmentReport, _Mapping]] = ..., broken_links: _Optional[_Iterable[_Union[BrokenLink, _Mapping]]] = ...) -> None: ...
+
+class ImpairmentReport(_message.Message):
+    __slots__ = ("reason", "detail", "hung_s", "probation_s")
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    DETAIL_FIELD_NUMBER: _ClassVar[int]
+    HUNG_S_FIELD_NUMBER: _ClassVar[int]
+    PROBATION_S_FIELD_NUMBER: _ClassVar[int]
+    reason: str
+    detail: str
+    hung_s: int
+    probation_s: int
+    def __init__(self, reason: _Optional[str] = ..., detail: _Optional[str] = ..., hung_s: _Optional[int] = ..., probation_s: _Optional[int] = ...) -> None: ...
+
+class BrokenLink(_message.Message):
+    __slots__ = ("source", "node", "is_relayed")
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    IS_RELAYED_FIELD_NUMBER: _ClassVar[int]
+    source: str
+    node: int
+    is_relayed: bool
+    def __init__(self, source: _Optional[str] = ..., node: _Optional[int] = ..., is_relayed: bool = ...) -> None: ...
 
 class ClockState(_message.Message):
     __slots__ = ("cluster_id", "process", "node", "calendar", "held_time", "offset_s", "is_agreed", "waiting_s", "age_s")

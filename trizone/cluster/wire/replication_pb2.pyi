@@ -8,13 +8,14 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PeerFrame(_message.Message):
-    __slots__ = ("cluster_id", "from_node", "to_node", "from_incarnation", "to_incarnation", "short_of_space", "stamp", "appends", "appended", "votes", "beat", "beat_reply", "roll_call")
+    __slots__ = ("cluster_id", "from_node", "to_node", "from_incarnation", "to_incarnation", "short_of_space", "vitals", "stamp", "appends", "appended", "votes", "beat", "beat_reply", "roll_call")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_FIELD_NUMBER: _ClassVar[int]
     FROM_INCARNATION_FIELD_NUMBER: _ClassVar[int]
     TO_INCARNATION_FIELD_NUMBER: _ClassVar[int]
     SHORT_OF_SPACE_FIELD_NUMBER: _ClassVar[int]
+    VITALS_FIELD_NUMBER: _ClassVar[int]
     STAMP_FIELD_NUMBER: _ClassVar[int]
     APPENDS_FIELD_NUMBER: _ClassVar[int]
     APPENDED_FIELD_NUMBER: _ClassVar[int]
@@ -28,6 +29,7 @@ class PeerFrame(_message.Message):
     from_incarnation: int
     to_incarnation: int
     short_of_space: bool
+    vitals: Vitals
     stamp: bytes
     appends: AppendBatch
     appended: AppendBatchReply
@@ -35,7 +37,23 @@ class PeerFrame(_message.Message):
     beat: Beat
     beat_reply: BeatReply
     roll_call: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: bool = ..., stamp: _Optional[bytes] = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ..., roll_call: bool = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: bool = ..., vitals: _Optional[_Union[Vitals, _Mapping]] = ..., stamp: _Optional[bytes] = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ..., roll_call: bool = ...) -> None: ...
+
+class Vitals(_message.Message):
+    __slots__ = ("disk_s", "round_trip_s", "late_share", "asks", "outlier_s", "impairment")
+    DISK_S_FIELD_NUMBER: _ClassVar[int]
+    ROUND_TRIP_S_FIELD_NUMBER: _ClassVar[int]
+    LATE_SHARE_FIELD_NUMBER: _ClassVar[int]
+    ASKS_FIELD_NUMBER: _ClassVar[int]
+    OUTLIER_S_FIELD_NUMBER: _ClassVar[int]
+    IMPAIRMENT_FIELD_NUMBER: _ClassVar[int]
+    disk_s: float
+    round_trip_s: float
+    late_share: float
+    asks: bool
+    outlier_s: float
+    impairment: str
+    def __init__(self, disk_s: _Optional[float] = ..., round_trip_s: _Optional[float] = ..., late_share: _Optional[float] = ..., asks: bool = ..., outlier_s: _Optional[float] = ..., impairment: _Optional[str] = ...) -> None: ...
 
 class AppendBatch(_message.Message):
     __slots__ = ("sequence", "appends")

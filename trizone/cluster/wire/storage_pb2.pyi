@@ -20,6 +20,16 @@ class RequestBatch(_message.Message):
     cancelled: _containers.RepeatedScalarFieldContainer[int]
     def __init__(self, cluster_id: _Optional[str] = ..., requests: _Optional[_Iterable[_Union[Request, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[WriteGroup, _Mapping]]] = ..., cancelled: _Optional[_Iterable[int]] = ...) -> None: ...
 
+class RelayRequest(_message.Message):
+    __slots__ = ("cluster_id", "target", "source")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    TARGET_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    target: int
+    source: str
+    def __init__(self, cluster_id: _Optional[str] = ..., target: _Optional[int] = ..., source: _Optional[str] = ...) -> None: ...
+
 class WriteGroup(_message.Message):
     __slots__ = ("first_id", "partition", "table", "epoch", "schema_version", "operation_ids", "request_ids", "keys", "items", "sizes", "updates")
     FIRST_ID_FIELD_NUMBER: _ClassVar[int]
@@ -129,14 +139,16 @@ class Condition(_message.Message):
     def __init__(self, tree: _Optional[bytes] = ..., values: _Optional[bytes] = ..., return_old: bool = ...) -> None: ...
 
 class Get(_message.Message):
-    __slots__ = ("key", "consistent", "projection")
+    __slots__ = ("key", "consistent", "projection", "may_be_stale")
     KEY_FIELD_NUMBER: _ClassVar[int]
     CONSISTENT_FIELD_NUMBER: _ClassVar[int]
     PROJECTION_FIELD_NUMBER: _ClassVar[int]
+    MAY_BE_STALE_FIELD_NUMBER: _ClassVar[int]
     key: bytes
     consistent: bool
     projection: bytes
-    def __init__(self, key: _Optional[bytes] = ..., consistent: bool = ..., projection: _Optional[bytes] = ...) -> None: ...
+    may_be_stale: bool
+    def __init__(self, key: _Optional[bytes] = ..., consistent: bool = ..., projection: _Optional[bytes] = ..., may_be_stale: bool = ...) -> None: ...
 
 class Put(_message.Message):
     __slots__ = ("key", "item", "size", "condition", "return_old")
@@ -193,7 +205,7 @@ class Delete(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., condition: _Optional[_Union[Condition, _Mapping]] = ..., return_old: bool = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("start", "end", "reverse", "after", "limit", "max_bytes", "consistent", "filter", "values", "projection", "count_only", "index", "fetch", "from_leader", "admitted", "unmetered", "search", "scan", "is_recheck")
+    __slots__ = ("start", "end", "reverse", "after", "limit", "max_bytes", "consistent", "filter", "values", "projection", "count_only", "index", "fetch", "from_leader", "admitted", "unmetered", "search", "scan", "is_recheck", "may_be_stale")
     START_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
     REVERSE_FIELD_NUMBER: _ClassVar[int]
@@ -213,6 +225,7 @@ class Query(_message.Message):
     SEARCH_FIELD_NUMBER: _ClassVar[int]
     SCAN_FIELD_NUMBER: _ClassVar[int]
     IS_RECHECK_FIELD_NUMBER: _ClassVar[int]
+    MAY_BE_STALE_FIELD_NUMBER: _ClassVar[int]
     start: bytes
     end: bytes
     reverse: bool
@@ -232,7 +245,8 @@ class Query(_message.Message):
     search: Search
     scan: int
     is_recheck: bool
-    def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: bool = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., consistent: bool = ..., filter: _Optional[bytes] = ..., values: _Optional[bytes] = ..., projection: _Optional[bytes] = ..., count_only: bool = ..., index: _Optional[int] = ..., fetch: bool = ..., from_leader: bool = ..., admitted: bool = ..., unmetered: bool = ..., search: _Optional[_Union[Search, _Mapping]] = ..., scan: _Optional[int] = ..., is_recheck: bool = ...) -> None: ...
+    may_be_stale: bool
+    def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: bool = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., consistent: bool = ..., filter: _Optional[bytes] = ..., values: _Optional[bytes] = ..., projection: _Optional[bytes] = ..., count_only: bool = ..., index: _Optional[int] = ..., fetch: bool = ..., from_leader: bool = ..., admitted: bool = ..., unmetered: bool = ..., search: _Optional[_Union[Search, _Mapping]] = ..., scan: _Optional[int] = ..., is_recheck: bool = ..., may_be_stale: bool = ...) -> None: ...
 
 class Search(_message.Message):
     __slots__ = ("vector", "filters", "after")

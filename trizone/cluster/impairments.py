@@ -1,0 +1,31 @@
+"""Why a storage node is impaired, as nodes report it and operators read it.
+
+An impaired node still logs and votes. While other nodes can take them, it gets no leaders, reads or new replicas.
+"""
+
+from enum import StrEnum
+from typing import Final
+
+
+class Impairment(StrEnum):
+    """The values appear in frames, reports, metrics and the status."""
+
+    NO_SPACE = "no-space"
+    HUNG_DISK = "hung-disk"
+    SLOW_DISK = "slow-disk"
+    SLOW_PROCESS = "slow-process"
+    SLOW_NETWORK = "slow-network"
+
+
+SLOWNESS: Final = frozenset({Impairment.SLOW_DISK, Impairment.SLOW_PROCESS, Impairment.SLOW_NETWORK})
+"""The reasons that rest on a comparison with other nodes. Only one zone at a time is impaired for them."""
+
+REMEDIES: Final[dict[str, str]] = {
+    Impairment.NO_SPACE: "Make room on its disk, or add a node to its zone.",
+    Impairment.HUNG_DISK: (
+        "Check its disk and the kernel's log. Its replicas are rebuilt on spare nodes after replace_after."
+    ),
+    Impairment.SLOW_DISK: "Check its disk and what else uses it, or drain the node.",
+    Impairment.SLOW_PROCESS: "Check its machine for CPU limits, swapping and busy neighbours, or drain the node.",
+    Impairment.SLOW_NETWORK: "Check the network between it and the other zones, or drain the node.",
+}
