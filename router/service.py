@@ -268,6 +268,7 @@ class Router:
             self.address = self._record.address = addresses[0]
             self._record.advertised = next((advertised(at) or at for at in addresses if not _is_loopback(at)), "")
             self.time_keeper.rename(process_name(self._settings.name, self._record.advertised or self.address))
+            self.executor.detours.name = self.time_keeper.process
             await self.join()
             await self._fault_agent.start(self.time_keeper, self.faults.apply)
             self.jobs.start()

@@ -112,7 +112,9 @@ class ArchiveService:
 
     async def _lead(self, store: ObjectStore, transport: Transport, random: RandomSource) -> None:
         control, clock, settings = self._control, self._clock, self._settings
-        calls = Executor(transport, PushedCatalog(lambda: control.topology), clock, settings.cluster_id)
+        calls = Executor(
+            transport, PushedCatalog(lambda: control.topology), clock, settings.cluster_id, name="auto-admin"
+        )
         unlock = partial(table_cipher, control, self._ring, random)
         self._archiver = Archiver(store, ArchiverContext(control, calls, clock, settings, self._needs, unlock), random)
         epoch = control.topology.epoch

@@ -42,7 +42,9 @@ class RowRelay:
         if table is None or operation is None or (table.internal, operation) not in RELAYED:
             raise validation("Auto-admin only queries the rows of stacks, and puts those of stacks and mappings.")
         catalog = PushedCatalog(lambda: self._control.topology)
-        calls = Executor(self._transport, catalog, self._clock, topology.cluster_id, request_time=REQUEST_S)
+        calls = Executor(
+            self._transport, catalog, self._clock, topology.cluster_id, request_time=REQUEST_S, name="auto-admin"
+        )
         try:
             return await calls.call(Call(table, key, getattr(request, operation), request.operation_id))
         finally:

@@ -76,7 +76,13 @@ class IndexWaitingExecutor(Executor):
         # A node is silent only while it owes a reply, so it must be noticed before its requests time out.
         silence = min(settings.silent_node_seconds, settings.retry_seconds)
         super().__init__(
-            transport, catalog, clock, settings.cluster_id, request_time=settings.retry_seconds, silence=silence
+            transport,
+            catalog,
+            clock,
+            settings.cluster_id,
+            request_time=settings.retry_seconds,
+            silence=silence,
+            name=settings.name,
         )
         self.index_waits = IndexReadGate(self, clock, settings)
         self._journals = JournalCalls(transport, clock, settings, partial(Executor.submit, self))

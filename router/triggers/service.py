@@ -56,6 +56,7 @@ class RouterTriggers:
             request_time=REQUEST_TIMEOUT_MAX_S,
             silence=settings.silent_node_seconds,
             outstanding_max=OUTSTANDING_MAX,
+            name=f"the triggers of {settings.name}",
         )
         return replace(context, executor=self._executor)
 

@@ -15,7 +15,7 @@ from trizone.client import connect
 from trizone.client.operator_access import operator_security
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import Stream
-from trizone.cluster.requests.lane import METHOD
+from trizone.cluster.requests.detours import REQUESTS_METHOD as METHOD
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import partition_hash

@@ -69,7 +69,9 @@ class Replicator:
         self.peers = PeerRegions(transport, settings.peers)
         self.catalog = RegionCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds)
         self.catalog.region_levels = dict.fromkeys(self.peers.regions, 0)
-        self.requests = Executor(transport, self.catalog, clock, settings.cluster_id, silence=SILENCE_TIMEOUT_S)
+        self.requests = Executor(
+            transport, self.catalog, clock, settings.cluster_id, silence=SILENCE_TIMEOUT_S, name=settings.name
+        )
         self.time_keeper = TimeKeeper(
             clock, transport, lambda: self.catalog.topology, process_name(settings.name, settings.listen)
         )

@@ -25,6 +25,7 @@ from trizone.cluster.key_range import Split
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError, ends_transaction, is_client_read
 from trizone.cluster.requests.deadlines import ClientDeadlines, out_of_time
+from trizone.cluster.requests.detours import Detours
 from trizone.cluster.requests.groups import replies_to_group
 from trizone.cluster.requests.lane import Lane
 from trizone.cluster.requests.partition_map import PartitionMap, is_superseded, named_by
@@ -41,6 +42,7 @@ from trizone.cluster.requests.routing import (
     after_break,
     after_refusal,
 )
+from trizone.cluster.requests.stale_replicas import accepting_stale
 from trizone.cluster.requests.trails import NOTED_CALL_S, AttemptOutcome, CallTrails, refusal_outcome
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
@@ -98,6 +100,7 @@ class Executor:
     `request_time` is a call's timeout in seconds, retries included. It is at most `REQUEST_TIMEOUT_MAX_S`; nodes
     remember operation ids for longer. `silence` is the seconds after which a node with outstanding requests counts as
     silent. Calls beyond `outstanding_max` in flight fail with `ServiceUnavailable`.
+    `name` is that of the process, under which a relay reports its broken links.
     """
 
     def __init__(
@@ -110,8 +113,9 @@ class Executor:
         request_time: float = REQUEST_TIMEOUT_S,
         silence: float = SILENCE_TIMEOUT_S,
         outstanding_max: int = OUTSTANDING_MAX,
+        name: str = "",
     ) -> None:
-        self._transport = transport
+        self.detours = Detours(transport, lambda: catalog.topology, name, self._rerouted)
         self._catalog = catalog
         self._clock = clock
         self._cluster_id = cluster_id
@@ -208,6 +212,7 @@ class Executor:
     def abandon(self) -> None:
         """Do the work of `close` synchronously, for an abrupt shutdown."""
         self._closed = True
+        self.detours.close()
         requests = [each for _, _, each, _ in self._retry_heap] + [each for each, _ in self._awaiting_catalog]
         for lane in self._lanes.values():
             requests += lane.take_all()
@@ -228,6 +233,9 @@ class Executor:
         """Queue the request on the lane to `node`, or route it if `node` is 0."""
         partition = request.partition
         if request.call.any_replica:  # it carries no epoch, because a lagging replica may answer
+            if self._routes.last_resorts:
+                node, may_be_stale = self._routes.with_last_resort(partition, node, request, now)
+                request.call = accepting_stale(request.call) if may_be_stale else request.call
             node = node or self._routes.any_node(partition, self._lanes, now)
             if (partition.leaving or partition.dropping) and not request.pauses:  # after a backoff, any copy will do
                 node = self._routes.staying_node(partition, node, request.node, now)
@@ -251,16 +259,8 @@ class Executor:
         place = self._catalog.topology.node(node)
         if place is None or self._closed:
             return None
-        lane = Lane(
-            node,
-            place.address,
-            self._cluster_id,
-            self._transport,
-            self._clock,
-            self._replied,
-            self._broken,
-            self._enabled,
-        )
+        open_stream = partial(self.detours.open, place)
+        lane = Lane(node, open_stream, self._cluster_id, self._clock, self._replied, self._broken, self._enabled)
         self._lanes[node] = lane
         return lane
 
@@ -350,12 +350,22 @@ class Executor:
         """Discard a broken lane, avoid its node for a while, and retry its requests elsewhere."""
         if self._lanes.get(lane.node) is lane:
             del self._lanes[lane.node]
+        self.detours.broken(lane.node)
         now = self._clock.boottime()
         self._routes.suspect(lane.node, now)
         outcome = AttemptOutcome.SILENT if now - lane.heard_at >= self._silence else AttemptOutcome.DISCONNECTED
         for request in lane.take_all():
             self.trails.attempt_ended(request, lane.node, outcome, now)
             self._carry_out(request, after_break(self._routes, request.partition, lane.node, request, now))
+
+    def _rerouted(self, node: int) -> None:
+        """Replace the lane to a node whose way has changed, and send its requests again."""
+        self._routes.heard(node)
+        if (lane := self._lanes.pop(node, None)) is not None:
+            lane.close()
+            for request in lane.take_all():
+                self.trails.attempt_ended(request, node, AttemptOutcome.DISCONNECTED, self._clock.boottime())
+                self._carry_out(request, request.again(node, is_immediate=True))
 
     def _carry_out(self, request: PendingRequest, decision: Next) -> None:
         """Act on a routing decision: schedule a retry, wait for a newer catalog, or fail the request."""

@@ -11,13 +11,13 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 from google.protobuf.message import DecodeError
 
 from trizone.cluster.features import Feature
 from trizone.cluster.net.sender import Sender
-from trizone.cluster.net.transport import Stream, Transport, TransportError
+from trizone.cluster.net.transport import Stream, TransportError
 from trizone.cluster.requests.call import may_be_dropped
 from trizone.cluster.requests.kinds import BY_TYPE
 from trizone.cluster.requests.messages import may_be_held, message_of
@@ -27,7 +27,6 @@ from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
 
-METHOD = "Storage/Requests"
 BATCH_REQUESTS_MAX = 1_000
 BATCH_BYTES_MAX = 1 << 18
 """A message with several requests is cut at this size: the node processes one while the next is in transit."""
@@ -50,9 +49,8 @@ class Lane:
     def __init__(
         self,
         node: int,
-        address: str,
+        open_stream: Callable[[], Awaitable[Stream]],
         cluster_id: str,
-        transport: Transport,
         clock: Clock,
         replied: Callable[[Lane, storage_pb2.ReplyBatch], None],
         broken: Callable[[Lane], None],
@@ -63,9 +61,8 @@ class Lane:
         self.held: list[PendingRequest] = []  # writes held until those in flight are answered
         self.unanswered: dict[int, PendingRequest] = {}  # by request id; the executor removes those that are answered
         self.heard_at = clock.boottime()  # the last sign of life, or when requests became outstanding
-        self._address = address
+        self._open_stream = open_stream
         self._cluster_id = cluster_id
-        self._transport = transport
         self._clock = clock
         self._replied = replied
         self._enabled = enabled
@@ -176,7 +173,7 @@ class Lane:
     async def _run(self) -> None:
         """Open the stream, and pass each batch of replies to `replied` until the stream breaks."""
         try:
-            stream = self._stream = await self._transport.open_stream(self._address, METHOD)
+            stream = self._stream = await self._open_stream()
             self._sender = Sender(stream, self._messages, self.break_off)
             self._sender.send_now()
             while (message := await stream.receive()) is not None:

@@ -22,6 +22,7 @@ import msgspec
 
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.requests.call import DiskFullError, TableLockedError
+from trizone.cluster.requests.stale_replicas import REMEMBERED_S, LastResort, ReplicaSearch
 from trizone.cluster.wire import common_pb2
 from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.errors import ApiError, in_doubt, unavailable
@@ -34,6 +35,10 @@ HOPS_MAX = 2
 """Consecutive retries without backoff: enough to try each of three replicas once."""
 SUSPICION_S = 0.5
 """Seconds for which a node that broke its stream or fell silent is asked only if there is no other."""
+STALE_AVOIDED_S = 2.0
+"""The same for a replica that has refused a read as stale."""
+IMPAIRED_AVOIDED_S = 10.0
+"""Seconds for which a node that says it is impaired gets no reads to relieve a busy leader."""
 
 KEYLESS_MAX = 30
 """Consecutive refusals by replicas that lack the table's keys before a request fails: about a second."""
@@ -77,12 +82,13 @@ class RetryCounts(msgspec.Struct, kw_only=True):
     """A request's retry counters.
 
     `hops` counts its consecutive immediate retries, `pauses` all its backoffs, and `keyless` the consecutive refusals
-    by replicas that lack the table's encryption keys.
+    by replicas that lack the table's encryption keys. `search` is set while a read looks for a current replica.
     """
 
     hops: int = 0
     pauses: int = 0
     keyless: int = 0
+    search: ReplicaSearch | None = None
 
     def again(self, node: int, *, is_immediate: bool) -> Retry:
         """Count and return a retry at `node`: immediate with `is_immediate` if hops remain, else after a backoff.
@@ -127,10 +133,12 @@ class Routes:
     """This process's hints about leaders and node health."""
 
     def __init__(self) -> None:
+        self.last_resorts: dict[int, LastResort] = {}  # by partition without a current replica
+        self._impaired: dict[int, float] = {}  # node → until when
         self._leaders: dict[int, int] = {}  # partition → node
         self._epochs: dict[int, int] = {}  # partition → epoch, learned from refusals
         self._suspects: dict[int, float] = {}  # node → until when
-        self._absent: dict[tuple[int, int], float] = {}  # (partition, node that has no replica of it) → until when
+        self._absent: dict[tuple[int, int], float] = {}  # (partition, node without a current replica) → until when
         self._size_after_pruning = 0
 
     def keep_only(self, exists: Callable[[int], object]) -> None:
@@ -139,10 +147,11 @@ class Routes:
             self._leaders = {partition: node for partition, node in self._leaders.items() if exists(partition)}
             self._epochs = {partition: epoch for partition, epoch in self._epochs.items() if exists(partition)}
             self._absent = {place: until for place, until in self._absent.items() if exists(place[0])}
+            self.last_resorts = {partition: it for partition, it in self.last_resorts.items() if exists(partition)}
             self._size_after_pruning = self._size()
 
     def _size(self) -> int:
-        return len(self._leaders) + len(self._epochs) + len(self._absent)
+        return len(self._leaders) + len(self._epochs) + len(self._absent) + len(self.last_resorts)
 
     def epoch(self, partition: int) -> int:
         """Return the partition's latest known epoch, or 0."""
@@ -172,11 +181,27 @@ class Routes:
         the load stays balanced, and the reads join messages that are sent anyway. The leader also has a client's latest
         write, which followers learn of a heartbeat later.
         """
-        leader = self.leader_node(partition, now)
+        leader = self._leaders.get(partition.id)
+        if leader is None or self._suspects or self._absent:  # otherwise this saves a call on the hot path
+            leader = self.leader_node(partition, now)
         load = loads.get(leader)
         if load is None or len(load.unanswered) <= UNANSWERED_SLACK:
             return leader
         return self._least_busy_node(partition, leader, len(load.unanswered), loads, now)
+
+    def with_last_resort(self, partition: Partition, node: int, tries: RetryCounts, now: float) -> tuple[int, bool]:
+        """Return where a read goes that was meant for `node` or any, and whether it accepts a stale answer there."""
+        resort = self.last_resorts.get(partition.id)
+        if resort is None or tries.search is not None or node not in (0, resort.node):
+            return node, False
+        if now >= resort.until or self.suspected(resort.node, now):
+            del self.last_resorts[partition.id]
+            return node, False
+        if not node and now >= resort.search_at:
+            resort.search_at = now + REMEMBERED_S
+            tries.search = ReplicaSearch.after(partition, resort.node)
+            return resort.node, False
+        return resort.node, True
 
     def staying_node(self, partition: Partition, chosen: int, tried: int, now: float) -> int:
         """Return `chosen` if it keeps a full replica. Otherwise prefer a node that does, other than the one `tried`.
@@ -196,7 +221,7 @@ class Routes:
         """Return the node with the fewest outstanding requests, unless the leader's has only moderately more."""
         best, best_load = leader, leader_load
         for place in partition.wanted_voters:  # a leaving replica may get no more entries
-            if place.log_only:
+            if place.log_only or _is_unexpired(self._impaired, place.node, now):
                 continue
             load = loads.get(place.node)
             node_load = len(load.unanswered) if load is not None else 0
@@ -205,7 +230,7 @@ class Routes:
         return best if leader_load > 2 * best_load + UNANSWERED_SLACK else leader
 
     def _is_avoided(self, partition: int, node: int, now: float) -> bool:
-        """Whether the node is suspected, or recently reported that it has no replica of this partition."""
+        """Whether the node is suspected, or recently reported that it has no current replica of this partition."""
         return self.suspected(node, now) or _is_unexpired(self._absent, (partition, node), now)
 
     def suspected(self, node: int, now: float) -> bool:
@@ -215,6 +240,15 @@ class Routes:
     def suspect(self, node: int, now: float) -> None:
         """Avoid a node that broke its stream, was unreachable or fell silent, and forget which partitions it led."""
         self._suspects[node] = now + SUSPICION_S
+        self._forget_leaders_on(node)
+
+    def note_impaired(self, node: int, now: float) -> None:
+        """Forget which partitions an impaired node led, so that each need not learn that from its slow refusal."""
+        if not _is_unexpired(self._impaired, node, now):
+            self._impaired[node] = now + IMPAIRED_AVOIDED_S
+            self._forget_leaders_on(node)
+
+    def _forget_leaders_on(self, node: int) -> None:
         for partition in [partition for partition, leader in self._leaders.items() if leader == node]:
             del self._leaders[partition]
 
@@ -246,6 +280,11 @@ class Routes:
         self._absent[partition, node] = now + SUSPICION_S
         self.forget_leader(partition, node)
 
+    def note_stale_replica(self, partition: int, node: int, now: float) -> None:
+        """Record that the replica on `node` is behind, or that its node wants no reads."""
+        self._absent[partition, node] = now + STALE_AVOIDED_S
+        self.forget_leader(partition, node)
+
     def forget_leader(self, partition: int, node: int) -> None:
         """Drop the hint about the partition's leader, if it names `node`."""
         if self._leaders.get(partition) == node:
@@ -271,15 +310,19 @@ def after_refusal(
 ) -> Next:
     """Update `routes` from the refusal by `node`, and return what to do with the request."""
     sent.tries.keyless = sent.tries.keyless + 1 if refusal.reason == _Reason.KEY_UNAVAILABLE else 0
+    if refusal.impaired:
+        routes.note_impaired(node, now)
     match refusal.reason:
         case _Reason.KEY_REFUSED:  # a ValidationException promises that nothing was written
             return Fail(in_doubt(refusal.detail) if sent.may_have_written else TableLockedError(refusal.detail))
         case _Reason.KEY_UNAVAILABLE if sent.tries.keyless >= KEYLESS_MAX:
             return Fail(in_doubt(refusal.detail) if sent.may_have_written else unavailable(refusal.detail))
         case _Reason.NOT_READY | _Reason.OVERLOADED | _Reason.NOT_LEADER if sent.any_replica:
+            if refusal.HasField("stale_at"):
+                _note_stale(routes, partition, node, refusal, sent.tries, now)
             if refusal.reason == _Reason.NOT_LEADER and refusal.leader_node:
                 routes.learn(partition.id, refusal.leader_node, refusal.epoch)
-            return sent.tries.again(routes.next_node(partition, node, now), is_immediate=True)
+            return _next_replica(routes, partition, node, sent.tries, now)
         case _Reason.NOT_LEADER | _Reason.KEY_UNAVAILABLE:  # another replica may have the keys that this one lacks
             return _not_leader(routes, partition, node, refusal, sent, now)
         case _Reason.STALE_EPOCH:
@@ -299,6 +342,9 @@ def after_refusal(
         case _Reason.SCHEMA_CHANGED:
             if refusal.schema_version > sent.schema_version:
                 return AwaitCatalog(refusal.schema_version)
+            if sent.any_replica:  # this replica lags, and may never catch up
+                routes.note_missing_replica(partition.id, node, now)
+                return _next_replica(routes, partition, node, sent.tries, now)
             return sent.tries.again(node, is_immediate=False)  # the node's catalog is older than ours
         case _Reason.DISK_FULL:
             return Fail(DiskFullError(refusal.detail))
@@ -313,7 +359,30 @@ def after_break(routes: Routes, partition: Partition, node: int, tries: RetryCou
 
     Its outcome is unknown. The caller has already called `routes.suspect` for the node.
     """
-    return tries.again(routes.next_node(partition, node, now), is_immediate=True)
+    return _next_replica(routes, partition, node, tries, now)
+
+
+def _next_replica(routes: Routes, partition: Partition, node: int, tries: RetryCounts, now: float) -> Retry:
+    """Retry at the replica after `node`. A search goes on to its next one, and ends at its last resort."""
+    search = tries.search
+    if search is None:
+        return tries.again(routes.next_node(partition, node, now), is_immediate=True)
+    if node in search.untried:
+        search.untried.remove(node)
+    if search.untried:
+        return tries.again(search.untried.pop(0), is_immediate=True)
+    tries.search = None
+    routes.last_resorts[partition.id] = LastResort.chosen(search.best_node, now)
+    return tries.again(search.best_node, is_immediate=True)
+
+
+def _note_stale(
+    routes: Routes, partition: Partition, node: int, refusal: common_pb2.Refusal, tries: RetryCounts, now: float
+) -> None:
+    """Avoid a replica that has refused a read as stale, and begin a search for a current one."""
+    routes.note_stale_replica(partition.id, node, now)
+    tries.search = tries.search or ReplicaSearch.after(partition, node, refusal.leader_node)
+    tries.search.found_stale(node, refusal.stale_at)
 
 
 def _not_leader(

@@ -36,6 +36,8 @@ class AttemptOutcome(StrEnum):
 
 def refusal_outcome(refusal: common_pb2.Refusal) -> str:
     """Return the refusal's reason in words, such as "not leader"."""
+    if refusal.HasField("stale_at"):
+        return "impaired" if refusal.impaired else "stale"
     return _REASONS.get(refusal.reason, "refused")
 
 

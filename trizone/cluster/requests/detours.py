@@ -1,0 +1,120 @@
+"""Finds a way to a storage node that this process cannot reach, but another node can.
+
+That node then *relays* the whole stream of requests (storagenode/serving/relay.py). No leader moves, so it also works
+when each caller has lost another link. The search runs in the background: a request never waits for a dead node twice.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from trizone.cluster.catalog.topology import NodePlace, Topology
+from trizone.cluster.features import Feature
+from trizone.cluster.net.transport import Stream, Transport, TransportError
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.wire import storage_pb2
+
+REQUESTS_METHOD: Final = "Storage/Requests"
+RELAY_METHOD: Final = "Storage/Relay"
+PROBE_TIMEOUT_S: Final = 0.7
+"""A search takes two probes of the direct link. With the silence before them, a relay serves within 2 s."""
+RECHECK_INTERVAL_S: Final = 1.0
+"""Between two searches for one node, and between probes of a link that is being relayed."""
+RELAYS_TRIED_MAX: Final = 3
+"""In one search. The next one goes on with other nodes."""
+
+_log = logging.getLogger(__name__)
+
+
+class Detours:
+    """The relays of the process called `name`. `changed(node)` is called when the way to a node is another one."""
+
+    def __init__(
+        self, transport: Transport, topology: Callable[[], Topology], name: str, changed: Callable[[int], None]
+    ) -> None:
+        self._transport = transport
+        self._topology = topology
+        self.name = name
+        self._changed = changed
+        self._relays: dict[int, NodePlace] = {}  # by the node that they lead to
+        self._searching: set[int] = set()
+        self._failed_relays: deque[int] = deque(maxlen=64)  # the latest last
+        self._tasks = Tasks()
+
+    async def open(self, place: NodePlace) -> Stream:
+        """Open a stream of requests to the node, through its relay if it has one. Raises TransportError."""
+        return await self._open(place, self._relays.get(place.id))
+
+    def broken(self, node: int) -> None:
+        """Look for a way to a node whose stream has broken or fallen silent, unless that is under way."""
+        if (relay := self._relays.pop(node, None)) is not None:
+            self._failed_relays.append(relay.id)
+        if node not in self._searching and self._topology().enabled(Feature.IMPAIRED_NODES):
+            self._searching.add(node)
+            self._tasks.restarting("detours", partial(self._keep_way_to, node))
+
+    def close(self) -> None:
+        """End all searches."""
+        self._tasks.cancel()
+
+    async def _keep_way_to(self, node: int) -> None:
+        """Search, and keep a relay until the direct link works again or there is no way at all."""
+        while (place := self._topology().node(node)) is not None and not await self._answers(place, None):
+            if node not in self._relays:
+                await self._search(place)
+            has_relay = node in self._relays
+            await asyncio.sleep(RECHECK_INTERVAL_S)
+            if not has_relay:
+                break
+        self._searching.discard(node)
+        if self._relays.pop(node, None) is not None and place is not None:
+            _log.info("%s reaches node %s directly again", self.name, place.name)
+            self._changed(node)
+
+    async def _search(self, target: NodePlace) -> None:
+        """Adopt the first relay that reaches the target."""
+        for relay in self._candidates(target)[:RELAYS_TRIED_MAX]:
+            if not await self._answers(target, relay):
+                self._failed_relays.append(relay.id)
+                continue
+            if not await self._answers(target, None):  # else the target has only just started or woken up
+                _log.warning("%s cannot reach node %s, and uses node %s as a relay", self.name, target.name, relay.name)
+                self._relays[target.id] = relay
+                self._changed(target.id)
+            return
+
+    def _candidates(self, target: NodePlace) -> list[NodePlace]:
+        """Return the other nodes: those that answer and have not failed first, and among them the target's zone."""
+        failures = {node: number for number, node in enumerate(self._failed_relays)}
+        others = [place for place in self._topology().nodes.values() if place.id != target.id]
+        return sorted(
+            others, key=lambda it: (it.id in self._searching, failures.get(it.id, -1), it.zone != target.zone)
+        )
+
+    async def _answers(self, target: NodePlace, relay: NodePlace | None) -> bool:
+        with suppress(TransportError, OSError):  # a TimeoutError is an OSError
+            async with asyncio.timeout(PROBE_TIMEOUT_S):
+                stream = await self._open(target, relay)
+            stream.close()
+            return True
+        return False
+
+    async def _open(self, target: NodePlace, relay: NodePlace | None) -> Stream:
+        if relay is None:
+            return await self._transport.open_stream(target.address, REQUESTS_METHOD)
+        request = storage_pb2.RelayRequest(cluster_id=self._topology().cluster_id, target=target.id, source=self.name)
+        stream = await self._transport.open_stream(relay.address, RELAY_METHOD)
+        try:
+            await stream.send(request.SerializeToString())
+            if await stream.receive() is None:
+                raise TransportError(f"node {relay.name} does not reach node {target.name}")
+        except BaseException:
+            stream.close()
+            raise
+        return stream
