@@ -7,6 +7,7 @@ import logging
 import os
 import sys
 import threading
+import time
 from collections.abc import Coroutine
 from contextlib import suppress
 from typing import Any
@@ -95,6 +96,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         searches,
         threads,
         counts_executor,
+        cpu_seconds=time.process_time,
     )
     node = StorageNode(settings, seams)
     node_faults = NodeFaults(node, sync_delay)

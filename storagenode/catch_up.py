@@ -13,6 +13,8 @@ def waiting_for(node: StorageNode) -> str:
     topology, own = node.topology, node.identity.node
     if own not in topology.nodes:
         return "the catalog does not list this node"
+    if node.impairment.hung_s:
+        return node.impairment.detail
     # A node that lost its disk has a new id. It is not complete while its old id still holds replicas.
     ids = {place.id for place in topology.nodes.values() if place.name == node.settings.name} | {own}
     now, behind = node.clock.boottime(), 0

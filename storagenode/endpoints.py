@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from trizone.cluster.catalog.encoder import CatalogEncoder
 from trizone.cluster.net.transport import Stream
 from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.wire import common_pb2, node_pb2, storage_pb2
+from trizone.storagenode.broken_links import broken_links
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.reports import Reports
 from trizone.storagenode.requests import RouterConnection
 from trizone.storagenode.serving.dispatch import Dispatcher, refuse_foreign_router
 from trizone.storagenode.serving.load import ServingLoad
+from trizone.storagenode.serving.relay import Relay
 
 
 class Endpoints:
@@ -27,6 +30,8 @@ class Endpoints:
         is_stuck: Callable[[], bool],
         time_keeper: TimeKeeper,
     ) -> None:
+        self.relay = Relay(parts)
+        self.broken_links = partial(broken_links, parts, self.relay)
         self._settings = parts.settings
         self._clock = parts.clock
         self._topology = parts.topology
@@ -48,12 +53,13 @@ class Endpoints:
         return self._encoder.encode(self._topology())
 
     async def answer_status(self, message: bytes) -> bytes:
-        """Node/Status: a full report, with the clocks that this node knows."""
+        """Node/Status: a full report, with the clocks and the broken links that this node knows."""
         request = node_pb2.CatalogRequest.FromString(message)
         if request.cluster_id != self._settings.cluster_id:
             return b""
         report = self._reports.report()
         report.clocks.extend(self._time_keeper.known_states())
+        report.broken_links.extend(self.broken_links())
         return report.SerializeToString()
 
     async def serve_requests(self, stream: Stream) -> None:

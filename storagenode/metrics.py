@@ -10,6 +10,7 @@ from prometheus_client.registry import Collector
 
 from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.storagenode.feeds.propagation import IndexLag
+from trizone.storagenode.impairment_metrics import impairment_metrics
 from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replica_metrics import replica_metrics, table_metrics
 from trizone.storagenode.replica_reports import problem_of
@@ -64,6 +65,7 @@ class StorageNodeMetrics(Collector):
         yield from _snapshot_metrics(node)
         yield from replica_metrics(node)
         yield from table_metrics(node)
+        yield from impairment_metrics(node)
         yield _counter("snapshots_taken", "Snapshots taken.", node.snapshots.copier.taken)
         yield _counter(
             "snapshots_installed", "Replicas brought back by a snapshot.", node.snapshots.installer.installed

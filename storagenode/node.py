@@ -10,28 +10,23 @@ import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass, field
 from functools import partial
 from random import Random
 from typing import Any
 
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.clients.admin import AdminClient
-from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.features import Feature
 from trizone.cluster.flush_counts import CONTRADICTED, FlushCounts, Witness
-from trizone.cluster.net.transport import Handlers, Server, Transport
+from trizone.cluster.net.transport import Handlers, Server
+from trizone.cluster.requests.detours import RELAY_METHOD, REQUESTS_METHOD
 from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.cpu import CpuUse
-from trizone.cluster.runtime.disk import Disk
-from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.timekeeping.keeper import METHOD as TIME_METHOD
 from trizone.cluster.timekeeping.keeper import TimeKeeper
+from trizone.cluster.wire import node_pb2
 from trizone.replication.roll_call import RUN_BITS
 from trizone.replication.timing import Timing
 from trizone.storagenode.admin_session import AdminSession
@@ -45,6 +40,7 @@ from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
 from trizone.storagenode.feeds.feeds import Feeds
 from trizone.storagenode.health_file import HealthFile
 from trizone.storagenode.identity import DowngradeGuard, start_identity
+from trizone.storagenode.impairment.monitor import ImpairmentMonitor
 from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogContradicted, LogError
@@ -70,7 +66,9 @@ from trizone.storagenode.replicas.space_pressure import Pressure
 from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.reports import Reports, ordered_drops
 from trizone.storagenode.roll_call import run_roll_call
+from trizone.storagenode.seams import Seams
 from trizone.storagenode.serving.dispatch import Dispatcher
+from trizone.storagenode.serving.eventual_reads import EventualReads
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.stream_waits import StreamWaits
@@ -86,39 +84,15 @@ from trizone.storagenode.starting import open_log, when_there_is_room
 from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import stop_files
-from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
-from trizone.storagenode.storage.store import Stores
 from trizone.storagenode.upkeep.encrypting import Encrypting
 from trizone.storagenode.upkeep.scrub import METHOD as SUMS_METHOD
 from trizone.storagenode.upkeep.upkeep import NodeUpkeep
 
+__all__ = ["Seams", "StorageNode"]
+
 _log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True)
-class Seams:
-    """The node's injected dependencies. `log_executor` has one thread for the log, or none in an ephemeral node."""
-
-    clock: Clock
-    disk: Disk
-    stores: Stores
-    transport: Transport
-    random: RandomSource
-    log_executor: BlockingExecutor
-    executor: BlockingExecutor
-    cpu: Callable[[], CpuUse] = CpuUse
-    ring: KeyRing | None = None
-    search_executor: BlockingExecutor | None = None
-    search_threads: int = 1
-    counts_executor: BlockingExecutor | None = None
-    """Syncs the counts of flushes beside the log. Votes wait for it, so it must not share a thread with long work."""
-    checkpoints: Schedule = field(default_factory=Schedule)
-    restored_at_start_bytes: int = 32 << 20
-    """Stores beyond this sum are restored while the node serves."""
-    lazy_partitions: bool = False
-    """Whether a lazy partition's replica opens at its first request. Only a cluster in a single process sets it."""
 
 
 class StorageNode:
@@ -169,7 +143,8 @@ class StorageNode:
                 SUMS_METHOD: self.upkeep.scrub.serve,
             },
             streams={
-                "Storage/Requests": self._endpoints.serve_requests,
+                REQUESTS_METHOD: self._endpoints.serve_requests,
+                RELAY_METHOD: self._endpoints.relay.serve,
                 PEER_METHOD: self.peers.serve,
                 CONTROL_METHOD: self.peers.serve,
             },
@@ -302,7 +277,7 @@ class StorageNode:
             lambda: topology().enabled(Feature.CONTROL_LANE),
             self.witness,
         )
-        self.hand_overs = HandOvers(clock, self.peers, topology)
+        self.hand_overs = HandOvers(clock, self.peers, topology, self.timing)
         self.elections = ElectionTimers(clock, replicas, self.flusher, self.hand_overs, self.peers, self.timing)
         self.applier = Applier(self.space.is_ample)
         parts = NodeParts(
@@ -336,7 +311,9 @@ class StorageNode:
 
     def _build_background(self, parts: NodeParts) -> None:
         settings, clock, topology, is_busy = self.settings, self.clock, parts.topology, self.load.is_busy
-        self.calls = RequestExecutor(self.transport, PushedCatalog(topology), clock, settings.cluster_id)
+        self.calls = RequestExecutor(
+            self.transport, PushedCatalog(topology), clock, settings.cluster_id, name=settings.name
+        )
         self.snapshots = Snapshots(parts, is_busy, lambda: self.requests)
         self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, lambda: self.requests, self._seams.checkpoints)
         self.feeds = Feeds(parts, self.calls, self.report_soon, is_busy, self._lacks_space)
@@ -387,6 +364,7 @@ class StorageNode:
             self._guard,
             self.replicas.touched,
             HealthFile(seams.disk, settings.data, self.space),
+            peers.vitals,
             seams.lazy_partitions,
         )
         self._loops.append(partial(self._context.health_file.run, seams.executor))
@@ -416,7 +394,8 @@ class StorageNode:
 
     def _build_serving(self, parts: NodeParts) -> None:
         settings, clock, tasks, space, replicas = self.settings, self.clock, self.tasks, self.space, self.replicas
-        pressure = Pressure(parts, self.report_soon)
+        pressure = Pressure(parts)
+        self.monitor = ImpairmentMonitor(parts, pressure, self._seams.cpu_seconds, self.report_soon)
         archive = ArchiveFeeds(parts, self.feeds.loop, lambda: self.requests)
         executor = self._seams.search_executor or parts.executor
 
@@ -425,7 +404,13 @@ class StorageNode:
 
         self.searches = VectorSearches(clock, tasks, executor, threads, settings.vector_cache_bytes)
         reads = ReadHandler(
-            self.load, self.feeds.regions, self.feeds.indexes, archive, self.stream_waits, self.searches
+            self.load,
+            self.feeds.regions,
+            self.feeds.indexes,
+            archive,
+            self.stream_waits,
+            self.searches,
+            EventualReads(parts),
         )
         writes = WriteHandler(
             clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes, self.upkeep.rewinding
@@ -435,7 +420,7 @@ class StorageNode:
         self._endpoints: Endpoints = Endpoints(
             parts, self.reports, dispatcher, self.load, self.elections.disk_hangs, self.time_keeper
         )
-        self._loops.append(pressure.run)
+        self._loops.append(self.monitor.run)
 
     # --- state ---
 
@@ -446,6 +431,15 @@ class StorageNode:
     def short_of_space(self) -> bool:
         """Whether the node refuses writes that grow the data."""
         return self._context.short_of_space
+
+    @property
+    def impairment(self) -> node_pb2.ImpairmentReport:
+        """Why the node is impaired. The reason is empty if it is not."""
+        return self.peers.vitals.report
+
+    def broken_links(self) -> list[node_pb2.BrokenLink]:
+        """Return the links that this node relays, and its own that get no answer."""
+        return self._endpoints.broken_links()
 
     @property
     def topology(self) -> Topology:

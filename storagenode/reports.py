@@ -106,6 +106,7 @@ class Reports:
             disk_id=self._volume.id,
             trash_bytes=self._space.trash_bytes,
             short_of_space=self._space.short,
+            impairment=self._peers.vitals.report,
             encrypted=self._is_encrypted(),
             has_key_service=self._has_key_service,
             replicas=self.replicas.reports(None if news is None else news.changed),
@@ -124,7 +125,9 @@ class Reports:
         space = self._space
         step = min(DISK_STEP, self._volume.size // 100) or DISK_STEP
         disk = space.free // step, space.trash_bytes // step, space.short, self._is_encrypted()
-        return NodeState((self._catalog.topology.at, self._catalog.gap, disk, self._dropped()), replicas)
+        impairment = self._peers.vitals.report
+        health = impairment.reason, impairment.hung_s
+        return NodeState((self._catalog.topology.at, self._catalog.gap, disk, health, self._dropped()), replicas)
 
     def sign_of_life(self) -> node_pb2.Report:
         """A report that nothing has changed since the last one."""

@@ -20,6 +20,7 @@ from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.node_keys import NodeKeys
+from trizone.storagenode.replicas.vitals import NodeVitals
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.plain_data import PlainData
 from trizone.storagenode.state.locked import LockedMachine, has_deferred
@@ -51,6 +52,7 @@ class ReplicaContext:
     touched: set[int]
     """`ReplicaDirectory.touched`."""
     health_file: HealthFile
+    vitals: NodeVitals
     lazy_partitions: bool = False
 
     @property

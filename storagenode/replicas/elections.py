@@ -45,6 +45,8 @@ BEATS_PER_SCAN = 64
 STOP_PROGRESS_TIMEOUT_S, STOP_TIMEOUT_S = 2.0, 5.0
 """How long a clean stop waits for the next replica to take over, and for all of them."""
 STOP_POLL_INTERVAL_S = 0.02
+HUNG_DISK_RATIO = 5
+"""Leaders leave a hanging disk only if some peer's is so many times faster."""
 
 
 class ElectionTimers:
@@ -126,9 +128,12 @@ class ElectionTimers:
                     work()
 
     def disk_hangs(self) -> bool:
-        """Return whether the log's flush takes so long that other nodes should lead."""
-        stalled = self._peers.lateness.stalled(self._clock.boottime())
-        return self._flusher.hanging_for() > self._timing.flush_hang + stalled
+        """Return whether the log's flush takes so long that other nodes should lead: their disks are faster."""
+        peers, flush_s = self._peers, self._flusher.hanging_for()
+        if flush_s <= self._timing.flush_hang + peers.lateness.stalled(self._clock.boottime()):
+            return False
+        as_slow = [node for node in peers.leads if peers.vitals.disk_s(node) * HUNG_DISK_RATIO > flush_s]
+        return len(as_slow) < max(1, len(peers.leads))
 
     def _check_leaders(self) -> None:
         """Step down without a quorum, hand over if the disk hangs, and move a few leaders to their preferred nodes."""

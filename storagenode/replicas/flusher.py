@@ -4,6 +4,7 @@ All partitions share the log. Only this module orders the steps of a flush. Reco
 partition learns its durable position, then the messages that waited for the flush are sent.
 
 Between flushes, it also trims the log and refills the log's *reserve*, the disk space that it allocates in advance.
+A *probe* is a small sync that measures a disk on which nothing is flushed.
 """
 
 from __future__ import annotations
@@ -74,6 +75,12 @@ class Flusher:
         self.flushed_bytes = 0
         self.seconds = Histogram()
         """The durations of the flushes, for metrics."""
+        self.probes = 0
+        self.probe_s = 0.0
+        """The duration of the last probe."""
+        self._is_probe_wanted = False
+        self._probe_started_at: float | None = None
+        self._upkeep_started_at: float | None = None  # of a trim or a refill
 
     def appended(self, listener: FlushListener, position: int, epoch: int) -> None:
         """Schedule a flush, and notify `listener` when its entries up to `position` are durable."""
@@ -105,8 +112,20 @@ class Flusher:
             self._has_work.set()
 
     def hanging_for(self) -> float:
-        """Return the seconds that the current flush has taken; 0 if there is none, or it only waits for space."""
-        return 0.0 if self._started_at is None or self.full else self._clock.boottime() - self._started_at
+        """Return the seconds that the current flush or probe has taken; 0 without one, or if it waits for space."""
+        started_at = self._probe_started_at if self._started_at is None else self._started_at
+        return 0.0 if started_at is None or self.full else self._clock.boottime() - started_at
+
+    def busy_for(self) -> float:
+        """Return `hanging_for`, or the seconds of the current trim or refill, which take longer on any disk."""
+        started_at = self._upkeep_started_at
+        return self.hanging_for() if started_at is None else self._clock.boottime() - started_at
+
+    def probe(self) -> None:
+        """Have the disk probed, unless it is in use."""
+        if not self.busy_for():
+            self._is_probe_wanted = True
+            self._has_work.set()
 
     @property
     def short_of_space(self) -> bool:
@@ -119,7 +138,10 @@ class Flusher:
             await self._wait_for_work()
             self._has_work.clear()
             await self._flush()
-            await self._trim()
+            if self._floor is not None:
+                await self._trim(self._floor)
+            if self._is_probe_wanted:
+                await self._probe()
         self._stopped.set()
 
     async def _wait_for_work(self) -> None:
@@ -187,24 +209,34 @@ class Flusher:
         witness.roll_call.flushes += 1
         witness.mark(witness.roll_call.flushes)
 
-    async def _trim(self) -> None:
-        if self._floor is None:
-            return
-        segment = min(self._trim_before, self._floor())
+    async def _trim(self, floor: Callable[[], int]) -> None:
+        segment = min(self._trim_before, floor())
         self._trim_before, self._floor = segment, None
         if segment > self._log.oldest_segment:
             self._on_trimmed(self._log.forget_before(segment))
-            await self._executor.run(self._log.recycle)
+            await self._run_upkeep(self._log.recycle)
 
     async def _fill_reserve(self) -> None:
         """Try to refill the log's reserve, at a limited rate in case the disk stays full."""
-        now = self._clock.boottime()
-        if self._is_reserve_short and now - self._reserve_tried_at < DISK_FULL_RETRY_INTERVAL_S:
+        if self._is_reserve_short and self._clock.boottime() - self._reserve_tried_at < DISK_FULL_RETRY_INTERVAL_S:
             return
         if self._log.low_on_space:  # a new segment has just taken the reserve, which says nothing of the disk yet
-            self._reserve_tried_at = now
-            await self._executor.run(self._log.fill_reserve)
+            self._reserve_tried_at = self._clock.boottime()
+            await self._run_upkeep(self._log.fill_reserve)
         self._is_reserve_short = self._log.low_on_space
+
+    async def _run_upkeep(self, work: Callable[[], None]) -> None:
+        self._upkeep_started_at = self._clock.boottime()
+        await self._executor.run(work)
+        self._upkeep_started_at = None
+
+    async def _probe(self) -> None:
+        self._is_probe_wanted = False
+        self._probe_started_at = began = self._clock.boottime()
+        await self._executor.run(self._witness.probe)
+        self._probe_started_at = None
+        self.probes += 1
+        self.probe_s = self._clock.boottime() - began
 
 
 def _ignore_trim(_first_positions: dict[int, int]) -> None:

@@ -7,17 +7,26 @@ from collections.abc import Callable
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.runtime.clock import Clock
 from trizone.replication.lease import NEVER
+from trizone.replication.timing import Timing
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.peers import Peers
 
 
 class HandOvers:
-    """Avoids nodes that are short of disk space."""
+    """Avoids impaired nodes."""
 
-    def __init__(self, clock: Clock, peers: Peers, topology: Callable[[], Topology]) -> None:
+    def __init__(self, clock: Clock, peers: Peers, topology: Callable[[], Topology], timing: Timing) -> None:
+        self._timing = timing
         self._clock = clock
         self._peers = peers
         self._topology = topology
+
+    def answering(self, hosted: HostedReplica) -> set[int]:
+        """Return the other voters whose nodes answer heartbeats."""
+        replica = hosted.replica
+        since = self._clock.boottime() - self._timing.election_max
+        others = (voter for voter in replica.membership.replicas() if voter != replica.replica)
+        return {voter for voter in others if self._peers.last_heard(hosted.node_of(voter)) > since}
 
     def to_any(self, hosted: HostedReplica, avoiding: frozenset[int] = frozenset()) -> int:
         """Hand over to the replica that answered most recently. Returns its id, or 0 if there is none."""
@@ -32,6 +41,7 @@ class HandOvers:
             key=lambda other: (
                 self._peers.lacks_state(hosted, other),
                 hosted.node_of(other) in self._peers.short_nodes,
+                self._is_unfit(hosted.node_of(other)),
                 -heard[other],
             )
         )
@@ -61,9 +71,14 @@ class HandOvers:
             hosted.perform(hosted.replica.elections.hand_over(to, self._clock.boottime()))
 
     def preferred(self, partition: int) -> int:
-        """The replica that should lead, as the catalog says, unless its disk is short of space; 0: any."""
+        """The replica that should lead, as the catalog says, unless its node is unfit; 0: any."""
         found = self._topology().partition(partition)
         if found is None:
             return 0
-        place = found.replica(found.preferred_leader) if self._peers.short_nodes else None
-        return 0 if place is not None and place.node in self._peers.short_nodes else found.preferred_leader
+        may_be_unfit = self._peers.short_nodes or self._peers.vitals.of_peers
+        place = found.replica(found.preferred_leader) if may_be_unfit else None
+        return 0 if place is not None and self._is_unfit(place.node) else found.preferred_leader
+
+    def _is_unfit(self, node: int) -> bool:
+        """Return whether a node is impaired, or could not record its own vote before a hand-over times out."""
+        return self._peers.is_impaired(node) or self._peers.vitals.disk_s(node) > self._timing.flush_hang

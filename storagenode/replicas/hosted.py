@@ -17,6 +17,7 @@ from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.table import Table
 from trizone.replication.effects import NOTHING, Effects
+from trizone.replication.freshness import Freshness
 from trizone.replication.messages import Append, AppendReply, Entry, Message, VoteRequest
 from trizone.replication.replica import Replica
 from trizone.storagenode.log.errors import LogContradicted, LogCorrupt, LogTrimmed
@@ -90,6 +91,7 @@ class HostedReplica:
         self._was_leader = False
         self._reported_commit = 0
         self.health = WHOLE
+        self.freshness = Freshness()
         birth = self.partition.lineage.birth
         self.keys = ALL_KEYS if birth is None else birth.keys
         """The range of row keys. A split's child has it in its state; other partitions get it from the catalog."""
@@ -103,7 +105,9 @@ class HostedReplica:
     def refusal(self, reason: common_pb2.Refusal.Reason, schema_version: int = 0) -> common_pb2.Refusal:
         """Return a refusal that names the leader's node and epoch, so that the router can retry there."""
         leader = self.nodes.get(self.replica.leader, 0)
-        return Refusal(reason=reason, leader_node=leader, epoch=self.replica.epoch, schema_version=schema_version)
+        refusal = Refusal(reason=reason, leader_node=leader, epoch=self.replica.epoch, schema_version=schema_version)
+        refusal.impaired = bool(self._context.vitals.report.reason)
+        return refusal
 
     def not_serving(self) -> common_pb2.Refusal:
         """Return the refusal for a replica that lacks its encryption keys, does not lead, or cannot serve yet."""
@@ -294,8 +298,12 @@ class HostedReplica:
     def perform(self, effects: Effects, framed: bytes | None = None) -> None:
         """Perform the core's effects in order. `framed`: the encoded `effects.append`, if available."""
         context, events = self._context, self.events
-        self.steps += effects is not NOTHING
         context.touched.add(self.partition_id)
+        if effects is not NOTHING:
+            self.steps += 1
+        elif self.replica.role != "leader":  # a follower's flushes and applies mostly end here
+            events.watch(self)
+            return
         if effects.save is not None:
             context.log.append_hard_state(self.partition_id, effects.save)
         if (covered := effects.covered) is not None:

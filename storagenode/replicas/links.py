@@ -26,6 +26,7 @@ from trizone.replication.heartbeats import BeatReply, LeaderBeats
 from trizone.replication.messages import Append, HandOver, Message, VoteReply, VoteRequest
 from trizone.storagenode.replicas.appends import OutgoingAppend, append_to_wire, serialized
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.vitals import NodeVitals
 
 METHOD = "Peer/Replicate"
 CONTROL_METHOD = "Peer/Control"
@@ -235,7 +236,14 @@ class PeerLink:
     """Sends this node's appends, votes and beats to one other node, and passes the replies to the replicas."""
 
     def __init__(
-        self, listener: LinkListener, clock: Clock, transport: Transport, node: int, address: str, beats: LeaderBeats
+        self,
+        listener: LinkListener,
+        clock: Clock,
+        transport: Transport,
+        node: int,
+        address: str,
+        beats: LeaderBeats,
+        vitals: NodeVitals,
     ) -> None:
         self.node = node
         self.address = address
@@ -244,6 +252,9 @@ class PeerLink:
         """The partitions whose replica on that node logs entries, but has no state."""
         self.sends_large_batches = False
         """Whether the last live batch was more than half full."""
+        self.unanswered_since: float | None = None
+        """When the first beat was sent that the node has not answered, also over new connections."""
+        self._vitals = vitals
         self._listener = listener
         self._clock = clock
         self._transport = transport
@@ -309,14 +320,20 @@ class PeerLink:
         self._live.check_timeout(now - stalled)
         self._bulk.check_timeout(now - stalled)
         beat = self.beats.beat(now)
-        if not beat.enrolled and not self._last_beat_had_leaders:
+        vitals = self._vitals.own
+        if not beat.enrolled and not self._last_beat_had_leaders and vitals is None:
+            self.unanswered_since = None
             return
         self._last_beat_had_leaders = bool(beat.enrolled)
         frame = self.frame()
         frame.beat.sequence = beat.sequence
         frame.beat.enrolled = beat.enrolled
         frame.beat.commits = beat.commits
+        if vitals is not None:
+            frame.vitals.CopyFrom(vitals)
         self._urgent_lane().push(frame)
+        if self.unanswered_since is None:
+            self.unanswered_since = now
         if self._silent_since is None:
             self._silent_since = now  # silence counts only while a reply is outstanding
         elif now - self._silent_since > SILENCE_TIMEOUT_S + stalled:
@@ -368,6 +385,8 @@ class PeerLink:
             return
         self._silent_since = None
         if frame.HasField("beat_reply"):
+            self.unanswered_since = None
+            self._vitals.hear(frame)
             reply = BeatReply(frame.beat_reply.sequence, frame.beat_reply.unfollowed)
             if unfollowed := self.beats.answered(reply, self.now()):
                 self._listener.not_followed(self, unfollowed)

@@ -87,6 +87,7 @@ class MembershipDriver:
                 lambda peer: replica.match_of(peer) or 0,
                 lambda peer: now - self._peers.last_heard(hosted.node_of(peer)) < RESPONSE_TIMEOUT_S,
                 partial(self._lacks_state, hosted),
+                lambda peer: self._peers.is_impaired(hosted.node_of(peer)),
             ),
         )
         if step is None:

@@ -29,6 +29,7 @@ class CatchUpStatus:
     match_of: Callable[[int], int]
     answers: Callable[[int], bool]
     lacks_state: Callable[[int], bool] = lambda _: False
+    is_impaired: Callable[[int], bool] = lambda _: False
 
     def is_ready(self, replica: int) -> bool:
         """Whether a replica has nearly caught up and is responsive."""
@@ -87,7 +88,8 @@ def _towards(voters: tuple[int, ...], membership: Membership, progress: CatchUpS
     if progress.leader not in voters:
         ready = [replica for replica in membership.full_voters if replica in voters and progress.is_ready(replica)]
         if successors := list(filter(progress.can_serve, ready)):
-            return TransferLeadership(max(successors, key=progress.match_of))
+            healthy = [replica for replica in successors if not progress.is_impaired(replica)]
+            return TransferLeadership(max(healthy or successors, key=progress.match_of))
     return Promote(voters)
 
 

@@ -42,6 +42,7 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.fetcher import EntryFetcher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
+from trizone.storagenode.replicas.vitals import NodeVitals
 
 INCARNATION_SHIFT = 32
 """Beat numbers start at the incarnation shifted by this, so that they rise across restarts."""
@@ -129,6 +130,7 @@ class Peers:
         """What this node's frames say about its disk."""
         self.short_nodes: set[int] = set()
         """The peers whose last frame said that their disk is short of space."""
+        self.vitals = NodeVitals()
         self._clock = clock
         self._transport = transport
         self._tasks = tasks
@@ -173,7 +175,7 @@ class Peers:
         if place.id not in self.leads:
             self.leads[place.id] = LeaderBeats(self._identity.incarnation << INCARNATION_SHIFT)
             self.follows[place.id] = FollowerBeats(self._timing, self._random)
-        link = PeerLink(self, self._clock, self._transport, place.id, place.address, self.leads[place.id])
+        link = PeerLink(self, self._clock, self._transport, place.id, place.address, self.leads[place.id], self.vitals)
         self._links[place.id] = link
         self._link_tasks[place.id] = self._tasks.essential(link.run())
 
@@ -196,6 +198,11 @@ class Peers:
         """Return when that node last answered a beat."""
         beats = self.leads.get(node)
         return NEVER if beats is None else beats.last_answer_at
+
+    def is_impaired(self, node: int) -> bool:
+        """Return whether that node says that it is impaired, for any reason."""
+        vitals = self.vitals.of_peers.get(node)
+        return node in self.short_nodes or (vitals is not None and bool(vitals.impairment))
 
     def lacks_state(self, hosted: HostedReplica, peer: int) -> bool:
         """Return whether replica `peer` had no state, or was locked or damaged, when it last answered this node."""
@@ -369,6 +376,9 @@ class Peers:
         reply = self.frame(frame.from_node)
         reply.beat_reply.sequence = received.reply.sequence
         reply.beat_reply.unfollowed = received.reply.unfollowed
+        if self.vitals.own is not None:
+            reply.vitals.CopyFrom(self.vitals.own)
+        self.vitals.hear(frame)
         outbox.push(reply)
         for partition, epoch, position in received.commits:
             if (hosted := self._replicas.get(partition)) is not None and position > hosted.replica.commit:

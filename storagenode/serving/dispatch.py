@@ -157,7 +157,7 @@ class Dispatcher:
         """Refuse, answer or start one request. Returns True if it added an entry, so `propose_gathered` must follow."""
         request = responder.request
         kind = kind_of(request)
-        if kind.reads:
+        if kind.reads and hosted.applying.entries:
             hosted.applying.flush()  # committed entries are applied lazily, and a read must see them
         if hosted.held is not None:  # a split is sealing the partition; afterwards the refusal can name its children
             if len(hosted.held) < SPLIT_HELD_MAX and request.ByteSize() <= SPLIT_HELD_BYTES_MAX:

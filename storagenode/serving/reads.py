@@ -1,7 +1,8 @@
 """The read path of a storage node: gets, queries and scans, vector searches, stream reads and statistics.
 
-Reads see a replica's applied state. Any full replica serves an eventually consistent read; all others need the leader's
-lease (`hosted.may_read()`). A long read takes one slice of rows at once, and continues in the stream's backlog.
+Reads see a replica's applied state. Any current full replica serves an eventually consistent read; all others need the
+leader's lease (`hosted.may_read()`). A long read takes one slice of rows at once, and continues in the stream's
+backlog.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.backlog import QueuedRequest
+from trizone.storagenode.serving.eventual_reads import EventualReads
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.refusals import DEADLINE, handle_damage, refuse_after_split
 from trizone.storagenode.serving.stream_waits import StreamWaits, finds_nothing
@@ -45,7 +47,9 @@ class ReadHandler:
         archive: ArchiveFeeds,
         waits: StreamWaits,
         searches: VectorSearches,
+        eventual: EventualReads,
     ) -> None:
+        self._eventual = eventual
         self._searches = searches
         self._waits = waits
         self._load = load
@@ -58,8 +62,11 @@ class ReadHandler:
         """Answer or start a read. `kind` names its field of `Request.operation`. Raises CorruptItem and StoreBroken."""
         if kind == "get":
             get = request.get
-            if get.consistent and not hosted.may_read():
-                responder.refuse(hosted.not_serving())
+            if get.consistent:
+                if not hosted.may_read():
+                    responder.refuse(hosted.not_serving())
+                    return
+            elif responder.received_at > hosted.freshness.serves_until and self._eventual.refuses(hosted, responder):
                 return
             reply = hosted.partition.get(get, counts_vectors=_counts_vectors(hosted, request))
             if (throttled := hosted.meter.reads.admit(get.key, read_units(read_size(reply), get.consistent))) is None:
@@ -68,10 +75,13 @@ class ReadHandler:
                 responder.write(throttled)
         elif kind == "transact_get":
             self._transact_get(hosted, request.transact_get, responder)
-        elif kind == "query" and hosted.partition.schema is not None and hosted.partition.schema.vector is not None:
-            self._search(hosted, request, responder)
         elif kind == "query":
-            self._query(hosted, request, responder)
+            if responder.received_at > hosted.freshness.serves_until and self._eventual.refuses(hosted, responder):
+                return
+            if hosted.partition.schema is not None and hosted.partition.schema.vector is not None:
+                self._search(hosted, request, responder)
+            else:
+                self._query(hosted, request, responder)
         elif kind == "read_stream":
             self._read_stream(hosted, request, responder)
         elif kind in REGION_KINDS:

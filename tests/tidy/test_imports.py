@@ -38,7 +38,7 @@ LAYERS = {
     "faults requests consumer",
     "router": "jobs partiql reads tables transactions streams scaling backups http shapes transfers items access "
     "triggers stacks apis admin faults",
-    "storagenode": "log storage state vectors capacity space replicas snapshots splits upkeep feeds serving",
+    "storagenode": "log storage state vectors capacity space replicas impairment snapshots splits upkeep feeds serving",
     "autoadmin": "catalog consensus plans admission archive calls splits",
     "trizone": "local container client loading backup cache handlers launcher check suites single_process "
     "scenario design backfill support_bundle console cli",
@@ -100,7 +100,7 @@ PURE = {
     "trizone/check": "session",
     "trizone/cluster/archive": "folder keys",
     "trizone/cluster/catalog": "",
-    "trizone/cluster/requests": "executor fan_out lane pushed_catalog",
+    "trizone/cluster/requests": "detours executor fan_out lane pushed_catalog",
     "trizone/console/lab": "charts cost counter_view export keys live own_keys page",
     "trizone/console/model": "",
     "trizone/design": "cluster_runs load",

@@ -86,6 +86,14 @@ class FlushCounts:
                 self._is_listed = True
         self.heard = heard
 
+    def probe(self) -> None:
+        """Write the own count again and sync it, to measure the disk. The log's next flush will report any error."""
+        with suppress(OSError):
+            with self._writing:
+                self._write(_record(self.owner, 0, self._flushes))
+            if (file := self._file) is not None:
+                file.sync()
+
     def close(self) -> None:
         """Close the file."""
         file, self._file = self._file, None
@@ -107,6 +115,7 @@ class Witness:
         """Then the counts are saved with the next flush, which may rest on a vote that its sender could forget."""
         self.mark = partial(counts.mark, owner)
         """Call it on the log's thread after each flush."""
+        self.probe = counts.probe
         self._counts = counts
         self._executor = executor
         self._saved_flushes = flushes

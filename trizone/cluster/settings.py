@@ -141,6 +141,8 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     second_follower_delay: Annotated[float, Meta(ge=0, le=0.1)] = 0.0
     """How many seconds a leader collects entries for the follower that its quorum does not need. This saves CPU and
     syncs; if the other follower stalls, writes wait this much longer. `trizone up` sets 0.02 with gathered leaders."""
+    impaired_after: Annotated[float, Meta(ge=0)] = 3.0
+    """How many seconds a node is much slower than its peers before it is [impaired](sick-nodes.md). 0: never."""
     report_interval: Seconds = 1.0
     """Time between reports to auto-admin."""
     log_segment_bytes: Bytes = 64 << 20

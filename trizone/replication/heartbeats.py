@@ -117,6 +117,11 @@ class LeaderBeats:
         return bool(self._enrolled) and now - self._answered_sent_at > timeout_s
 
     @property
+    def round_trip_s(self) -> float:
+        """How long the last answered beat took. Only after an answer."""
+        return self.last_answer_at - self._answered_sent_at
+
+    @property
     def refused(self) -> Collection[int]:
         """The partitions led here that the peer did not follow in its last answer."""
         return self._refused.keys()

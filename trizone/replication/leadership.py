@@ -124,6 +124,10 @@ class Leadership:
             self._refresh_lease(now)
         return now < self._lease_until
 
+    def confirmed_at(self, now: float) -> float:
+        """Return the latest time at which this is known to have been the only leader."""
+        return now if self.lease_valid(now) else self._majority_heard_at
+
     def has_lost_quorum(self, now: float, extension: float) -> bool:
         """Return whether no majority has answered for an election timeout plus `extension`."""
         timeout_s = self._timing.election_min + extension

@@ -90,6 +90,8 @@ class Lateness:
         self._requested_at: OrderedDict[tuple[int, int], float] = OrderedDict()  # by (partition, epoch)
         self._vote_delay, self._vote_delay_until = 0.0, NEVER
         self._stalls: deque[tuple[float, float]] = deque()  # (end, duration)
+        self.total_s = 0.0
+        """The sum of all delays of the periodic timer."""
 
     def votes_requested(self, partition: int, epoch: int, now: float) -> None:
         """Start timing the election of a local candidate in `epoch`.
@@ -116,6 +118,7 @@ class Lateness:
 
         A node that stalled has neither sent beats nor read its peers' messages.
         """
+        self.total_s += late_by
         if late_by > self._timing.beat:
             self._stalls.append((now, late_by))
 

@@ -1,0 +1,58 @@
+"""Hands the leaders of an impaired node over to healthy ones."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from trizone.replication.node.pacing import ELECTIONS_AT_ONCE
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.membership_steps import CAUGHT_UP_ENTRIES
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.space_pressure import Pressure
+from trizone.storagenode.space.admission import quorum_has_room
+
+LAG_ENTRIES_MAX: Final = 64
+"""A successor may lack this many entries. The partition serves nothing while they are sent."""
+
+
+class Evacuation:
+    """A leader stays where it is if no other node would do better."""
+
+    def __init__(self, parts: NodeParts, pressure: Pressure) -> None:
+        self._replicas = parts.replicas
+        self._peers = parts.peers
+        self._hand_overs = parts.hand_overs
+        self._pressure = pressure
+
+    def step(self, *, for_space: bool) -> bool:
+        """Start hand-overs until a window of them is under way, and return whether any is."""
+        if len(self._peers.short_nodes) == len(self._peers.leads):
+            return False
+        led = [hosted for hosted in self._replicas if hosted.replica.role == "leader"]
+        moving = sum(hosted.replica.handing_over for hosted in led)
+        for hosted in led:
+            replica = hosted.replica
+            if moving >= ELECTIONS_AT_ONCE or replica.handing_over:
+                continue
+            if ready := self._ready_successors(hosted, for_space=for_space):
+                self._hand_overs.to(hosted, ready[hosted.partition_id % len(ready)])
+                moving += 1
+            elif not hosted.locked:  # without writes, no append would tell that a follower has its state again
+                for voter in filter(partial(self._peers.lacks_state, hosted), replica.elections.successors):
+                    hosted.perform(replica.sending.not_followed(voter))
+        return moving > 0
+
+    def _ready_successors(self, hosted: HostedReplica, *, for_space: bool) -> list[int]:
+        """Return the replicas that could lead at once. A slow one is better than a leader that refuses writes."""
+        replica = hosted.replica
+        # Slow links keep many entries in flight.
+        least = replica.last_position - (LAG_ENTRIES_MAX if for_space else CAUGHT_UP_ENTRIES)
+        able = self._hand_overs.answering(hosted)
+        healthy = {voter for voter in able if not self._peers.is_impaired(hosted.node_of(voter))}
+        ready = [voter for voter in self._pressure.successors(hosted) if (replica.match_of(voter) or 0) >= least]
+        best = [voter for voter in ready if voter in healthy]
+        if for_space:
+            return best or ready
+        # While every quorum needs this node, a move would gain nothing, and its election would wait for this node.
+        return best if quorum_has_room(replica.membership, able.__contains__) else []

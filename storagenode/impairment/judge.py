@@ -1,0 +1,114 @@
+"""Decides when a node becomes impaired by slowness or a hung disk, and when it returns. Pure.
+
+An *outlier* is much slower than its peers in other zones. It is impaired once that has lasted, unless another zone
+already is. It returns after a *probation* without symptoms, which doubles each time that it is impaired again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from trizone.cluster.impairments import SLOWNESS, Impairment
+from trizone.replication.lease import NEVER
+from trizone.storagenode.impairment.signs import PeerState, Signs, describe, is_outlier
+
+HUNG_AFTER_S: Final = 10.0
+"""A disk that gives no answer for this long is hung, whatever the peers' disks do."""
+RATIO_TO_ENTER, RATIO_TO_STAY = 5.0, 2.0
+"""How many times slower than its peers an outlier is. The gap keeps a node near the limit from coming and going."""
+PROBATION_MIN_S, PROBATION_MAX_S = 10.0, 640.0
+FORGIVEN_AFTER_S: Final = 1800.0
+"""After this long in service, the next probation is the shortest again."""
+
+
+class Examination(NamedTuple):
+    """One round of measurements. `unexplained` are the `measured` signs without the node's own work."""
+
+    measured: Signs
+    unexplained: Signs
+    disk_busy_s: float = 0.0
+    """For how long the log's thread has been waiting for the disk."""
+
+
+class Judge:
+    """The state of one node in `zone`. With an `impaired_after_s` of 0, only a hung disk impairs it."""
+
+    def __init__(self, zone: str, impaired_after_s: float) -> None:
+        self.reason: Impairment | None = None
+        self.detail = ""
+        self.hung_s = 0.0
+        """For how long the disk has hung; 0 if it does not."""
+        self._zone = zone
+        self._impaired_after_s = impaired_after_s
+        self._outlier_since: float | None = None
+        self._sick_at = self._returned_at = NEVER
+        self._is_sick = False
+        self._probation_s = PROBATION_MIN_S
+
+    def outlier_s(self, now: float) -> float:
+        """Return for how long the node has been an outlier without a break."""
+        return 0.0 if self._outlier_since is None else now - self._outlier_since
+
+    def probation_left_s(self, now: float) -> float:
+        """Return the time until an impaired node that is well again returns; otherwise 0."""
+        if self.reason is None or self._is_sick:
+            return 0.0
+        return max(0.0, self._sick_at + self._probation_s - now)
+
+    def examine(self, found: Examination, peers: Sequence[PeerState], now: float) -> None:
+        """Update the state from new measurements, and the latest ones of the peers in other zones."""
+        slowness = self._slowness(found, peers)
+        if slowness is None:
+            self._outlier_since = None
+        elif self._outlier_since is None:
+            self._outlier_since = now
+        self.hung_s = found.disk_busy_s if found.disk_busy_s >= HUNG_AFTER_S else 0.0
+        self._is_sick = False
+        if self.hung_s:
+            self._impair(Impairment.HUNG_DISK, f"its disk has not answered for {self.hung_s:,.0f} s", now)
+        elif self.reason in SLOWNESS and self._must_yield(peers, now):
+            self._return(now)
+        elif slowness is not None and self._is_confirmed(peers, now):
+            self._impair(slowness, describe(slowness, found.measured, peers), now)
+        elif self.reason is not None and slowness is None and now - self._sick_at >= self._probation_s:
+            self._return(now)
+
+    def _slowness(self, found: Examination, peers: Sequence[PeerState]) -> Impairment | None:
+        """Return the first kind of slowness in which the node is an outlier now."""
+        if not self._impaired_after_s:
+            return None
+        for reason in found.unexplained.suspicions():
+            ratio = RATIO_TO_STAY if reason is self.reason else RATIO_TO_ENTER
+            if is_outlier(found.unexplained, reason, peers, ratio):
+                return reason
+        return None
+
+    def _is_confirmed(self, peers: Sequence[PeerState], now: float) -> bool:
+        """Return whether an outlier has been one for long enough, and no other zone comes first.
+
+        Of two zones that fall sick together, the one whose name sorts first is impaired.
+        """
+        if self.outlier_s(now) < self._impaired_after_s:
+            return False
+        if self.reason in SLOWNESS:
+            return True
+        return not any(peer.impairment in SLOWNESS or (peer.outlier_s and peer.zone < self._zone) for peer in peers)
+
+    def _must_yield(self, peers: Sequence[PeerState], now: float) -> bool:
+        """Return whether another zone was impaired at the same time, or is sick while this one is only on probation."""
+        if any(peer.impairment in SLOWNESS and peer.zone < self._zone for peer in peers):
+            return True
+        is_well = self._outlier_since is None and now - self._sick_at >= self._impaired_after_s
+        return is_well and any(peer.outlier_s >= self._impaired_after_s for peer in peers)
+
+    def _impair(self, reason: Impairment, detail: str, now: float) -> None:
+        if self.reason is None:
+            is_relapse = now - self._returned_at < FORGIVEN_AFTER_S
+            self._probation_s = min(2 * self._probation_s, PROBATION_MAX_S) if is_relapse else PROBATION_MIN_S
+        self.reason, self.detail = reason, detail
+        self._is_sick, self._sick_at = True, now
+
+    def _return(self, now: float) -> None:
+        self.reason, self.detail = None, ""
+        self._returned_at = now

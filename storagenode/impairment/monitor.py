@@ -1,0 +1,146 @@
+"""Examines a node twice a second, tells its peers and auto-admin the verdict, and has its leaders moved.
+
+Vitals travel only while some node has a suspicion. That node *asks*, and its peers then beat each other and probe
+their idle disks, so that there is something to compare with. A healthy cluster sends nothing for this.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from itertools import islice
+from math import ceil
+from typing import Final
+
+from trizone.cluster.features import Feature
+from trizone.cluster.impairments import Impairment
+from trizone.cluster.wire import node_pb2, replication_pb2
+from trizone.storagenode.impairment.evacuation import Evacuation
+from trizone.storagenode.impairment.judge import Examination, Judge
+from trizone.storagenode.impairment.meter import Meter
+from trizone.storagenode.impairment.signs import FLOORS, PeerState, Signs
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.space_pressure import Pressure
+
+CHECK_INTERVAL_S: Final = 0.25
+"""Between two measurements of the free space."""
+HAND_OVER_INTERVAL_S: Final = 0.02
+"""The same while leaders are being handed over."""
+EXAMINATION_INTERVAL_S: Final = 0.5
+IDLE_PROBE_INTERVAL_S: Final = 10.0
+"""A disk without flushes is probed this often, so that a spare node's is known to hang before it is needed."""
+CONSULTED_MAX: Final = 32
+"""An outlier links to this many nodes of other zones, also to those with which it shares no partition."""
+
+_log = logging.getLogger(__name__)
+
+
+class ImpairmentMonitor:
+    """Owns the node's verdict on itself. `report_soon` has it sent to auto-admin."""
+
+    def __init__(
+        self, parts: NodeParts, pressure: Pressure, cpu_seconds: Callable[[], float], report_soon: Callable[[], None]
+    ) -> None:
+        self.times_impaired = 0
+        self.signs = Signs()
+        """The latest measurements."""
+        self._settings = parts.settings
+        self._clock = parts.clock
+        self._topology = parts.topology
+        self._flusher = parts.flusher
+        self._space = parts.space
+        self._peers = parts.peers
+        self._vitals = parts.peers.vitals
+        self._report_soon = report_soon
+        self._meter = Meter(parts, cpu_seconds)
+        self._judge = Judge(parts.settings.zone, parts.settings.impaired_after)
+        self._evacuation = Evacuation(parts, pressure)
+        self._examined_at = self._disk_used_at = parts.clock.boottime()
+
+    async def run(self) -> None:
+        """Measure the node, publish its state and move leaders off it, until cancelled."""
+        space = self._space
+        # Disks often fill up together. Peers get the time to notice and say so, since elections need space too.
+        grace_s = 2 * CHECK_INTERVAL_S + 2 * self._settings.beat_interval
+        while True:
+            now = self._clock.boottime()
+            space.measure(log_is_short=self._flusher.short_of_space)
+            if now - self._examined_at >= EXAMINATION_INTERVAL_S:
+                self._examine(now)
+            if self._vitals.report.reason or space.short or self._judge.reason:
+                self._publish(now)
+            for_space = space.short and now - space.short_since >= grace_s
+            is_moving = (for_space or self._judge.reason is not None) and self._evacuation.step(for_space=for_space)
+            await asyncio.sleep(HAND_OVER_INTERVAL_S if is_moving else CHECK_INTERVAL_S)
+
+    def _examine(self, now: float) -> None:
+        """Take new measurements, judge them, and decide whether the peers need to hear of them."""
+        self._examined_at = now
+        found = self._meter.read(now)
+        self.signs = found.measured
+        self._vitals.age()
+        peers = self._peers_in_other_zones()
+        self._judge.examine(found, peers, now)
+        is_suspect = self._judge.reason is not None or bool(found.unexplained.suspicions())
+        asks = is_suspect or self._meter.slowest_round_trip_s >= FLOORS[Impairment.SLOW_NETWORK]
+        is_compared = (asks or self._vitals.is_asked()) and self._topology().enabled(Feature.IMPAIRED_NODES)
+        self._vitals.own = self._own_vitals(found, now, asks=asks) if is_compared else None
+        if is_compared and is_suspect and (self._judge.outlier_s(now) or not self._peers.leads):
+            self._consult_other_zones()
+        if self._meter.has_flushed:
+            self._disk_used_at = now
+        elif not self._settings.ephemeral and (is_compared or now - self._disk_used_at >= IDLE_PROBE_INTERVAL_S):
+            self._disk_used_at = now
+            self._flusher.probe()
+
+    def _peers_in_other_zones(self) -> list[PeerState]:
+        states = []
+        for node, vitals in self._vitals.of_peers.items():
+            place = self._topology().node(node)
+            if place is not None and place.zone != self._settings.zone:
+                signs = Signs(vitals.late_share, vitals.disk_s, vitals.round_trip_s)
+                states.append(PeerState(place.zone, signs, vitals.impairment, vitals.outlier_s))
+        return states
+
+    def _own_vitals(self, found: Examination, now: float, *, asks: bool) -> replication_pb2.Vitals:
+        return replication_pb2.Vitals(
+            disk_s=found.measured.disk_s,
+            round_trip_s=found.measured.round_trip_s,
+            late_share=found.measured.late_share,
+            asks=asks,
+            outlier_s=self._judge.outlier_s(now),
+            impairment=self._judge.reason,
+        )
+
+    def _consult_other_zones(self) -> None:
+        """Link to more nodes: a spare has no peers, and another zone may be impaired among other partitions."""
+        others = (place.id for place in self._topology().nodes.values() if place.zone != self._settings.zone)
+        for node in islice(others, CONSULTED_MAX):
+            self._peers.meet(node)
+
+    def _publish(self, now: float) -> None:
+        """Update what frames, refusals and reports say about this node, and log a change of the reason."""
+        before = self._vitals.report
+        report = self._vitals.report = self._report(now)
+        if report.reason == before.reason and self._peers.short_of_space == self._space.short:
+            return
+        self._peers.short_of_space = self._space.short
+        self._report_soon()
+        self.times_impaired += not before.reason
+        if not report.reason:
+            _log.info("node %s is no longer impaired", self._settings.name)
+        elif report.reason != Impairment.NO_SPACE:  # `DiskSpace` logs that, with its figures
+            _log.warning("node %s is impaired (%s): %s", self._settings.name, report.reason, report.detail)
+
+    def _report(self, now: float) -> node_pb2.ImpairmentReport:
+        """Return the reason that matters most: a hung disk, then a full one, then slowness."""
+        judge = self._judge
+        if self._space.short and not judge.hung_s:
+            return node_pb2.ImpairmentReport(reason=Impairment.NO_SPACE, detail="its disk is short of space")
+        return node_pb2.ImpairmentReport(
+            reason=judge.reason,
+            detail=judge.detail,
+            hung_s=int(judge.hung_s),
+            probation_s=ceil(judge.probation_left_s(now)),
+        )

@@ -1,0 +1,76 @@
+"""Compares a node's signs of slowness with those of nodes in other zones. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from trizone.cluster.impairments import Impairment
+
+FLOORS: Final = {Impairment.SLOW_PROCESS: 0.3, Impairment.SLOW_DISK: 0.04, Impairment.SLOW_NETWORK: 0.05}
+"""The least value that counts as slow, in the units of `Signs`. Clients barely notice less.
+
+A slow process comes first, because it also delays what it measures of its disk and its network.
+"""
+OWN_WORK_FACTOR: Final = 3.0
+"""A second of CPU time explains this much lateness. So a process that gets a quarter of a core is only overloaded."""
+TURNS_PER_MEASUREMENT: Final = 4
+"""A flush or a round trip waits for the event loop about this often."""
+INTERPRETER_LOCK_S: Final = 0.1
+"""What the log's thread may wait for the interpreter lock during one flush, while the process is fully busy."""
+
+
+class Signs(NamedTuple):
+    """The share of the time by which timers ran late, and the seconds of a flush and of the shortest round trip."""
+
+    late_share: float = 0.0
+    disk_s: float = 0.0
+    round_trip_s: float = 0.0
+
+    def of(self, reason: Impairment) -> float:
+        """Return the sign that points to this kind of slowness."""
+        if reason is Impairment.SLOW_PROCESS:
+            return self.late_share
+        return self.disk_s if reason is Impairment.SLOW_DISK else self.round_trip_s
+
+    def without_own_work(self, cpu_share: float, timer_interval_s: float) -> Signs:
+        """Return what the node's own load cannot explain. That load would follow its leaders to any other node."""
+        turn_s = timer_interval_s * self.late_share / max(1 - self.late_share, 0.01)
+        waiting_s = TURNS_PER_MEASUREMENT * turn_s
+        return Signs(
+            self.late_share - OWN_WORK_FACTOR * cpu_share,
+            self.disk_s - waiting_s - INTERPRETER_LOCK_S * cpu_share,
+            self.round_trip_s - waiting_s,
+        )
+
+    def suspicions(self) -> list[Impairment]:
+        """Return the kinds of slowness whose signs reach their floors."""
+        return [reason for reason, floor in FLOORS.items() if self.of(reason) >= floor]
+
+
+class PeerState(NamedTuple):
+    """What a node in another zone says about itself. Its `signs` include its own work."""
+
+    zone: str
+    signs: Signs
+    impairment: str = ""
+    outlier_s: float = 0.0
+
+
+def is_outlier(own: Signs, reason: Impairment, peers: Sequence[PeerState], ratio: float) -> bool:
+    """Return whether the node is `ratio` times slower than most of these peers.
+
+    It is not if two other zones have a node like it, as the three replicas of a hot partition do.
+    """
+    alike = [peer for peer in peers if peer.signs.of(reason) * ratio > own.of(reason)]
+    return 2 * len(alike) < len(peers) and len({peer.zone for peer in alike}) < 2
+
+
+def describe(reason: Impairment, own: Signs, peers: Sequence[PeerState]) -> str:
+    """Return the node's measurement and the median of its peers', for an operator."""
+    mine = own.of(reason)
+    theirs = sorted(peer.signs.of(reason) for peer in peers)[len(peers) // 2]
+    if reason is Impairment.SLOW_PROCESS:
+        return f"its process stands still {mine:.0%} of the time, and those of other zones {theirs:.0%}"
+    subject = "a flush of its log" if reason is Impairment.SLOW_DISK else "a round trip to its nearest peer"
+    return f"{subject} takes {mine * 1000:,.0f} ms, and {theirs * 1000:,.0f} ms in other zones"

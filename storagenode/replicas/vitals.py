@@ -1,0 +1,46 @@
+"""What this node and its peers say about their own health. `storagenode/impairment/` measures and judges it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trizone.cluster.wire import node_pb2, replication_pb2
+
+EXAMINATIONS_KEPT: Final = 6
+"""A peer's vitals expire after so many of this node's examinations. Unlike seconds, those stop while it stalls."""
+
+
+class NodeVitals:
+    """Beats and their replies carry `own`, and fill `of_peers`."""
+
+    def __init__(self) -> None:
+        self.report = node_pb2.ImpairmentReport()
+        """This node's state, whose reason is empty unless it is impaired."""
+        self.own: replication_pb2.Vitals | None = None
+        """None while no node has a suspicion."""
+        self.of_peers: dict[int, replication_pb2.Vitals] = {}
+        self._ages: dict[int, int] = {}
+
+    def hear(self, frame: replication_pb2.PeerFrame) -> None:
+        """Keep the vitals in a beat or its reply. If it has none, the sender is well."""
+        if frame.HasField("vitals"):
+            self.of_peers[frame.from_node] = frame.vitals
+            self._ages[frame.from_node] = 0
+        elif self.of_peers:
+            self.of_peers.pop(frame.from_node, None)
+
+    def age(self) -> None:
+        """Count an examination, and forget the vitals of peers that have fallen silent."""
+        for node in list(self.of_peers):
+            self._ages[node] += 1
+            if self._ages[node] > EXAMINATIONS_KEPT:
+                del self.of_peers[node]
+
+    def is_asked(self) -> bool:
+        """Return whether a peer wants to compare itself with this node."""
+        return any(vitals.asks for vitals in self.of_peers.values())
+
+    def disk_s(self, node: int) -> float:
+        """Return how long a peer's flushes take, or 0 if it does not say."""
+        vitals = self.of_peers.get(node)
+        return 0.0 if vitals is None else vitals.disk_s

@@ -1,0 +1,46 @@
+"""Refuses the eventually consistent reads that another replica should answer."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trizone.cluster.features import Feature
+from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.requests import Responder
+
+STALE_AFTER_S: Final = 2.0
+"""Longer than an election, during which followers go on serving."""
+CHECK_INTERVAL_S: Final = 0.5
+
+
+class EventualReads:
+    """A router that finds no better replica asks again with `may_be_stale`, so the last running node still answers."""
+
+    def __init__(self, parts: NodeParts) -> None:
+        self._clock = parts.clock
+        self._topology = parts.topology
+        self._vitals = parts.peers.vitals
+        settings = parts.settings
+        self._stale_after_s = max(STALE_AFTER_S, settings.election_timeout_max + settings.lease)
+
+    def refuses(self, hosted: HostedReplica, responder: Responder) -> bool:
+        """Refuse a get or query if the replica is behind, or follows on an impaired node. Return whether it did."""
+        now, replica = self._clock.boottime(), hosted.replica
+        stale_from = hosted.freshness.level_at(replica, now) + self._stale_after_s
+        if now < stale_from and (replica.role == "leader" or not self._vitals.report.reason):
+            hosted.freshness.serves_until = min(stale_from, now + CHECK_INTERVAL_S)
+            return False
+        if _is_exempt(responder.request) or not self._topology().enabled(Feature.IMPAIRED_NODES):
+            return False
+        refusal = hosted.refusal(common_pb2.Refusal.NOT_LEADER)
+        refusal.stale_at = replica.applied
+        responder.refuse(refusal)
+        return True
+
+
+def _is_exempt(request: storage_pb2.Request) -> bool:
+    """Return whether the read accepts a stale answer, or needs the leader's lease anyway."""
+    query = request.query
+    return request.get.may_be_stale or query.may_be_stale or query.consistent or query.from_leader

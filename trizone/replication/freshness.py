@@ -1,0 +1,40 @@
+"""Tells how old a replica's applied state may be, for eventually consistent reads.
+
+A replica is *level* at some time if it has applied all that was committed by then. Hearing a leader is not enough: a
+follower whose disk hangs hears every heartbeat. An idle partition stays level, since heartbeats bring no new commits.
+Only reads update this, so writes pay nothing for it.
+"""
+
+from __future__ import annotations
+
+from trizone.replication.lease import NEVER
+from trizone.replication.state import State
+
+
+class Freshness:
+    """What is known about one replica."""
+
+    def __init__(self) -> None:
+        self.serves_until = NEVER
+        """The host's cache: reads that arrive before this time need no new check."""
+        self._level_at = NEVER
+        # A busy follower is always a little behind. It was level at this time once it has applied this position.
+        self._awaited: tuple[float, int] | None = None
+
+    def level_at(self, state: State, now: float) -> float:
+        """Return the latest time at which the replica is known to have been level, or `NEVER`."""
+        if self._awaited is not None and state.applied >= self._awaited[1]:
+            self._level_at = max(self._level_at, self._awaited[0])
+            self._awaited = None
+        heard_at = state.contact.answered_at()
+        if state.follows(state.epoch):
+            heard_at = max(heard_at, state.followed_at)
+        committed = max(state.commit, state.known_commit, state.leader_commit)
+        if state.leading is not None and state.applied >= state.leading.first_of_epoch:
+            # Also without a lease: after a short stall, only the leader has a client's latest write.
+            self._level_at = max(self._level_at, state.leading.confirmed_at(now))
+        elif state.applied >= committed:
+            self._level_at = max(self._level_at, heard_at)
+        elif self._awaited is None:
+            self._awaited = heard_at, committed
+        return self._level_at
