@@ -46,6 +46,13 @@ class EventLog:
             return
         if is_known and (old is None or old.since != new.since):
             yield "has reconnected" if old else "is up again"
+        impairment = new.report.impairment
+        if impairment.reason != (old.report.impairment.reason if old else ""):
+            yield (
+                f"is impaired ({impairment.reason}): {impairment.detail}"
+                if impairment.reason
+                else "is no longer impaired"
+            )
         if old is None or old.leads is not new.leads:
             gained = new.leads.keys() - (old.leads if old else ())
             if count := sum(self._takes_over(each, new.leads[each]) for each in gained):

@@ -32,7 +32,7 @@ from trizone.autoadmin.jobs import with_index_jobs
 from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.plans.disks import Disks
 from trizone.autoadmin.plans.planner import initial_partitions, place_tables
-from trizone.autoadmin.plans.room import TooFewZonesError, absent_nodes, nodes_with_room, without_filling
+from trizone.autoadmin.plans.room import TooFewZonesError, absent_nodes, nodes_with_room, sparing
 from trizone.autoadmin.plans.situation import needing_room
 from trizone.autoadmin.table_keys import TableKeyControl
 from trizone.cluster import ledger
@@ -169,9 +169,11 @@ class Tables:
         counts = [initial_partitions(catalog.topology, self._settings, table, index) for index in owners]
         live, short = self._control.live(), self._control.view.short_of_space()
         nodes = nodes_with_room(catalog.topology, live, short, internal=bool(table.internal))
-        nodes = without_filling(catalog.topology, nodes, Disks(self._control.view).filling())
+        view, impaired = self._control.view, self._control.view.impaired()
+        for spared in (frozenset(view.hung(self._control.now())), impaired, Disks(view).filling()):  # the worst first
+            nodes = sparing(catalog.topology, nodes, spared)
         absent = absent_nodes(catalog.topology, self._control.view, self._control.now(), self._settings.replace_after)
-        return place_tables(catalog.topology, nodes, counts, self._settings.leaders, absent)
+        return place_tables(catalog.topology, nodes, counts, self._settings.leaders, absent, impaired)
 
     async def _until_active(self, made: Table) -> None:
         """Wait for a new table, and for the ledger if that is newer still, so that the cluster is whole afterwards."""

@@ -219,8 +219,8 @@ class _Zone:
     def _pairs(self, loads: Mapping[int, int]) -> list[tuple[int, int]]:
         """Return (source, target) pairs with the heaviest or the lightest node, if those differ; the widest first."""
         most = max(reversed(self._nodes), key=loads.__getitem__)
-        short = self._situation.short_of_space
-        targets = [node for node in self._nodes if node not in short and self._disks.allows(most, node, 0)]
+        impaired = self._situation.impaired
+        targets = [node for node in self._nodes if node not in impaired and self._disks.allows(most, node, 0)]
         least = min(targets, key=loads.__getitem__, default=most)
         if not differs(loads[most], loads[least]):
             return []
@@ -239,6 +239,8 @@ class _Zone:
     def _free_to_move(self, source: int, target: int) -> Iterator[_Replica]:
         """Yield the source's movable replicas of which the target holds no copy, and for which it has room now."""
         situation = self._situation
+        if target in situation.impaired:
+            return
         if source not in self._movable:
             self._movable[source] = [
                 _Replica(

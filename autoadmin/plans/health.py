@@ -1,7 +1,8 @@
 """Classifies storage nodes as live, silent or lost, from their reports to auto-admin. Pure: time is an argument.
 
 Every plan starts from this (situation.py). A silent node keeps its replicas, because it may return; those of a lost
-node are rebuilt elsewhere.
+node are rebuilt elsewhere. A node whose disk hangs still reports, but stores nothing, so plans treat it like a silent
+one.
 """
 
 from __future__ import annotations
@@ -23,12 +24,12 @@ SETTLED_AFTER_S = 10.0
 class Health:
     """The known nodes, by id.
 
-    `live`: nodes that report. `settled`: those that have reported for `SETTLED_AFTER_S`. `silent`: seconds of silence
-    for nodes that nobody hears. `lost`: silent nodes whose replicas must be rebuilt elsewhere. `successors`: for a lost
-    node, the node that started under its name with an empty disk.
+    `live`: nodes that report and do not hang. `settled`: those that have reported for `SETTLED_AFTER_S`. `silent`:
+    seconds of silence for nodes that nobody hears. `hung`: the same for disks. `lost`: silent or hung nodes whose
+    replicas must be rebuilt elsewhere. `successors`: for a lost node, the one that has its name and an empty disk.
 
     `draining`: nodes that the operator wants emptied, whether they are live or not. `heard`: nodes that report, or that
-    a reporting node hears.
+    a reporting node hears, without the hung ones.
     """
 
     live: frozenset[int] = frozenset()
@@ -38,6 +39,7 @@ class Health:
     draining: frozenset[int] = frozenset()
     successors: Mapping[int, int] = field(default_factory=dict)
     heard: frozenset[int] = frozenset()
+    hung: Mapping[int, float] = field(default_factory=dict)
 
     @cached_property
     def usable(self) -> frozenset[int]:
@@ -48,7 +50,7 @@ class Health:
         """Return the node's state for display: live, draining, silent or lost."""
         if node in self.lost:
             return "lost"
-        if node in self.live:
+        if node in self.live or node in self.hung:
             return "draining" if node in self.draining else "live"
         return "silent"
 
@@ -56,20 +58,25 @@ class Health:
 def health(topology: Topology, view: View, now: float, replace_after: float) -> Health:
     """Classify the catalog's nodes at `now`, by the reports in `view`.
 
-    A node is lost if nobody has heard it for `replace_after` seconds, or if it has a successor. One that does not
-    report to auto-admin, but that other nodes still hear, is in none of `live`, `silent` and `lost`.
+    A node is lost if nobody has heard it for `replace_after` seconds, if its disk has hung for as long, or if it has a
+    successor. One that does not report to auto-admin, but that other nodes still hear, is in none of `live`, `silent`
+    and `lost`.
     """
-    live = view.live(now) & frozenset(topology.nodes)
-    silence = {node: view.silence(node, now) for node in topology.nodes if node not in live}
-    successors = dict(_successors(topology, live, silence))
+    reporting = view.live(now) & frozenset(topology.nodes)
+    hung = {node: seconds for node, seconds in view.hung(now).items() if node in reporting}
+    live = reporting.difference(hung)
+    silence = {node: view.silence(node, now) for node in topology.nodes if node not in reporting}
+    successors = dict(_successors(topology, reporting, silence))
+    overdue = frozenset(node for node, seconds in (silence | hung).items() if seconds >= replace_after)
     return Health(
         live,
         frozenset(node for node in live if now - view.nodes[node].since >= SETTLED_AFTER_S),
         {node: seconds for node, seconds in silence.items() if seconds > SILENT_SECONDS},
-        frozenset(node for node, seconds in silence.items() if seconds >= replace_after) | frozenset(successors),
+        overdue | frozenset(successors),
         frozenset(node.id for node in topology.nodes.values() if node.draining),
         successors,
-        view.heard_lately(now),
+        view.heard_lately(now).difference(hung),
+        hung,
     )
 
 

@@ -5,8 +5,8 @@
 - gathered: the hint names the node that most hints already name, or the next such node if that one has no replica. It
   stays during an outage of that node, and moves when the node is lost or draining. It never moves to a silent node.
 
-No hint moves to a node that is short of disk space. Such a node hands its leaders over by itself, and the hints follow.
-So they stay where they are when all disks fill up together.
+No hint moves to an impaired node. Such a node hands its leaders over by itself, and the hints follow. So they stay
+where they are when all disks fill up together.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def plan_leaders(situation: Situation) -> Iterator[PreferLeader]:
 
 
 def _gathered(situation: Situation) -> Iterator[PreferLeader]:
-    out = situation.health.lost | situation.health.draining | situation.short_of_space
+    out = situation.health.lost | situation.health.draining | situation.impaired
     nodes = [node for node in situation.topology.nodes.values() if node.id not in out]
     hints = Counter(place.node for partition in situation.unsteady if (place := _hint(partition)) is not None)
     hints.update({node: len(led) for node, led in situation.steady.items()})
@@ -50,7 +50,7 @@ def _gathered(situation: Situation) -> Iterator[PreferLeader]:
 
 def _awaits_hand_over(situation: Situation, partition: Partition) -> bool:
     leader = situation.leaders.get(partition.id)
-    return leader is not None and leader.node in situation.short_of_space
+    return leader is not None and leader.node in situation.impaired
 
 
 def _weight(partition: Partition) -> int:
@@ -94,7 +94,7 @@ class _Spread:
         return None if seen is None or not seen.serving else partition.replica(seen.replica)
 
     def _may_lead(self, partition: Partition, place: ReplicaPlace) -> bool:
-        if place.node in self._situation.short_of_space:
+        if place.node in self._situation.impaired:
             return False
         return not place.log_only and place.replica not in partition.leaving and self._situation.is_usable(place)
 
@@ -130,7 +130,7 @@ class _Spread:
 
     def _next_move(self) -> tuple[int, Partition, ReplicaPlace] | None:
         """The next move, between the most imbalanced pair of nodes that allows one."""
-        usable = self._situation.health.usable - self._situation.short_of_space
+        usable = self._situation.healthy
         nodes = sorted(usable, key=lambda node: (self._counts[node], self._name(node), node))
         counts, settled = self._counts, self._situation.health.settled
         light = [node for node in nodes if node in settled and differs(counts[nodes[-1]], counts[node])]

@@ -193,8 +193,8 @@ def _is_in_vain(situation: Situation, partition: Partition, joining: ReplicaPlac
 
     One on a draining node may be the last resort of a partition in which a log replica stands in.
     """
-    if joining.node in situation.short_of_space:
-        return True  # it would hold a share of `rebuilds_at_once` for as long as its disk is full
+    if joining.node in situation.short_of_space or joining.node in situation.health.hung:
+        return True  # it would hold a share of `rebuilds_at_once` for as long as its disk is full or hangs
     if joining.node in situation.absent and (joining.log_only or joining.replica < min(partition.leaving, default=0)):
         return True  # nothing was copied to a log replica, or to one that had returned
     if not situation.is_draining(joining):

@@ -185,12 +185,18 @@ def partition_count(billing: str, throughput: Throughput, on_demand: int, provis
 
 
 def place_tables(
-    topology: Topology, live: Collection[int], counts: Sequence[int], leaders: Leaders, absent: Collection[int] = ()
+    topology: Topology,
+    live: Collection[int],
+    counts: Sequence[int],
+    leaders: Leaders,
+    absent: Collection[int] = (),
+    impaired: Collection[int] = (),
 ) -> list[tuple[Placement, ...]]:
     """Place the partitions of new tables, `counts[i]` with equal hash ranges for table i. Return them by table.
 
     Each gets three voters in three zones, on each zone's least loaded live node. If only two zones have a live node,
-    the third voter goes to one of the `absent` nodes, which builds it when it returns. Raises TooFewZonesError.
+    the third voter goes to one of the `absent` nodes, which builds it when it returns. No `impaired` node leads while
+    another can. Raises TooFewZonesError.
     """
     zones = _by_zone(topology, live)
     if len(zones) < VOTERS - 1:
@@ -199,7 +205,10 @@ def place_tables(
     if len(zones) + len(spare) < VOTERS:
         raise TooFewZonesError("registered storage nodes in three zones", zones | spare)
     load = _Load(topology)
-    return [tuple(_place(zones, spare, load, *hashes, leaders) for hashes in split_hashes(count)) for count in counts]
+    return [
+        tuple(_place(zones, spare, load, *hashes, leaders, impaired) for hashes in split_hashes(count))
+        for count in counts
+    ]
 
 
 def _by_zone(topology: Topology, nodes: Collection[int]) -> _Zones:
@@ -227,14 +236,16 @@ def _active_replicas(partition: Partition) -> list[tuple[int, int]]:
     return [(place.node, 1) for place in partition.replicas] if partition.state is PartitionState.ACTIVE else []
 
 
-def _place(zones: _Zones, spare: _Zones, load: _Load, low: bytes, high: bytes, leaders: Leaders) -> Placement:
+def _place(
+    zones: _Zones, spare: _Zones, load: _Load, low: bytes, high: bytes, leaders: Leaders, impaired: Collection[int]
+) -> Placement:
     """Choose the nodes and the leader of the partition from `low` to `high`, and add them to `load`.
 
     `zones` has the live nodes. `spare` has the absent nodes of other zones, which only make up a missing voter.
     """
     live = _least_loaded_per_zone(zones, load)[:VOTERS]
     chosen = tuple(sorted([*live, *_least_loaded_per_zone(spare, load)][:VOTERS], key=lambda node: node.zone))
-    leader = _choose_leader(live, load, leaders)
+    leader = _choose_leader([node for node in live if node.id not in impaired] or live, load, leaders)
     load.add((node.id for node in chosen), leader)
     return Placement(low, high, chosen, leader)
 

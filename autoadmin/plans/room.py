@@ -38,10 +38,10 @@ def nodes_with_room(topology: Topology, live: frozenset[int], short: frozenset[i
     )
 
 
-def without_filling(topology: Topology, nodes: set[int], filling: frozenset[int]) -> set[int]:
-    """The nodes without those whose disks are filling, in each zone that has another."""
-    zones = {topology.nodes[node].zone for node in nodes - filling if not topology.nodes[node].draining}
-    return {node for node in nodes if node not in filling or topology.nodes[node].zone not in zones}
+def sparing(topology: Topology, nodes: set[int], spared: frozenset[int]) -> set[int]:
+    """The nodes without the spared ones, in each zone that has another."""
+    zones = {topology.nodes[node].zone for node in nodes - spared if not topology.nodes[node].draining}
+    return {node for node in nodes if node not in spared or topology.nodes[node].zone not in zones}
 
 
 def absent_nodes(topology: Topology, seen: View, now: float, replace_after: float) -> set[int]:

@@ -99,7 +99,7 @@ class Situation:
         """The partitions that need no action, by their leader's node.
 
         Such a partition has three full voters in three zones and no order. Its preferred leader serves, reports exactly
-        those voters, and is on a usable node with disk space.
+        those voters, and is on a usable node that is not impaired.
 
         Most are steady, and plans skip them unless nodes must be emptied or balanced.
         """
@@ -113,7 +113,7 @@ class Situation:
     @cached_property
     def _steady_and_unsteady(self) -> tuple[dict[int, list[Partition]], list[Partition]]:
         """The values of `steady` and `unsteady`, computed in one pass."""
-        steady: dict[int, list[Partition]] = {node: [] for node in self.health.usable - self.short_of_space}
+        steady: dict[int, list[Partition]] = {node: [] for node in self.healthy}
         unusual = {partition.id for partition in where(self.topology.partitions, _is_unusual)}
         unsteady, leaders = [], self.leaders
         for id_, partition in self.topology.partitions.items():
@@ -142,20 +142,37 @@ class Situation:
     def zones(self) -> dict[str, list[NodePlace]]:
         """The nodes that are neither lost nor draining, by zone.
 
-        Those that can take replicas come first, those with filling disks last among them, and then by load.
+        Those that can take replicas come first, impaired ones and filling disks last among them, and then by load.
         """
         zones, accepting = defaultdict(list), self.health.usable - self.short_of_space
         for node in sorted(
             self.topology.nodes.values(),
-            key=lambda it: (it.id not in accepting, it.id in self.filling, self.loads[it.id], it.name, it.id),
+            key=lambda it: (
+                it.id not in accepting,
+                it.id in self.impaired,
+                it.id in self.filling,
+                self.loads[it.id],
+                it.name,
+                it.id,
+            ),
         ):
             if node.id not in self.health.lost and node.id not in self.health.draining:
                 zones[node.zone].append(node)
         return zones
 
     @cached_property
+    def impaired(self) -> frozenset[int]:
+        """Nodes that get no leaders, and a new replica only if no other node of the zone can take it."""
+        return self.seen.impaired()
+
+    @cached_property
+    def healthy(self) -> frozenset[int]:
+        """The usable nodes that are not impaired."""
+        return self.health.usable - self.impaired
+
+    @cached_property
     def short_of_space(self) -> frozenset[int]:
-        """Nodes that get no new replicas and no leaders until their disks have space."""
+        """The impaired nodes that get no new replicas at all, until their disks have space."""
         return self.seen.short_of_space()
 
     def rebuild_share(self, partition: int) -> float:
@@ -170,12 +187,11 @@ class Situation:
 
     @cached_property
     def absent(self) -> frozenset[int]:
-        """Nodes that have been silent for `log_replica_after`, once the cluster's feature level allows acting on it."""
+        """Nodes that have been silent or hung for `log_replica_after`, once the feature level allows acting on it."""
         if not self.topology.enabled(Feature.EARLY_LOG_REPLICAS):
             return frozenset()
-        return frozenset(
-            node for node, silence in self.health.silent.items() if silence >= self.rules.log_replica_after
-        )
+        away = {**self.health.silent, **self.health.hung}
+        return frozenset(node for node, seconds in away.items() if seconds >= self.rules.log_replica_after)
 
     @cached_property
     def coverable(self) -> frozenset[int]:
@@ -184,7 +200,7 @@ class Situation:
         A node that has just started is no spare, because the others of its zone may be about to start too.
         """
         nodes = self.topology.nodes
-        spares = Counter(nodes[node].zone for node in (self.health.usable & self.health.settled) - self.short_of_space)
+        spares = Counter(nodes[node].zone for node in self.healthy & self.health.settled)
         return frozenset(node for node in self.absent if spares[nodes[node].zone] >= 2)
 
     def has_room(self, node: int, partition: Partition) -> bool:
@@ -345,6 +361,8 @@ def choose(
     else:
         live_nodes = situation.health.live - situation.health.lost
         free = [node for node in situation.topology.nodes.values() if node.id in live_nodes and is_free(node)]
+    healthy_zones = {node.zone for node in free if node.id not in situation.impaired}
+    free = [node for node in free if node.id not in situation.impaired or node.zone not in healthy_zones]
     replaced_zones = {place.zone for place in partition.wanted_voters if place.replica in without}
 
     def rank(node: NodePlace) -> tuple[bool, bool, int, str, int]:

@@ -150,6 +150,18 @@ class View:
         """Nodes that report a disk without enough space."""
         return frozenset(node for node, seen in self.nodes.items() if seen.report.short_of_space)
 
+    def impaired(self) -> frozenset[int]:
+        """Nodes that report any impairment. An older one reports only a shortage of space."""
+        reasons = {node: seen.report.impairment.reason for node, seen in self.nodes.items()}
+        return self.short_of_space().union(node for node, reason in reasons.items() if reason)
+
+    def hung(self, now: float) -> dict[int, float]:
+        """For each live node whose disk hangs, the seconds for which it has."""
+        seconds = {node: seen.report.impairment.hung_s for node, seen in self.nodes.items()}
+        return {
+            node: hung_s for node, hung_s in seconds.items() if hung_s and now - self.nodes[node].at <= SILENT_SECONDS
+        }
+
     def unencrypted(self, topology: Topology) -> frozenset[int]:
         """The cluster's nodes that may hold an unencrypted copy of some item: all that do not report otherwise.
 

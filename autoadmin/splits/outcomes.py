@@ -78,7 +78,7 @@ def _leader_nodes(
     """The left child stays with the parent's leader. With spread leaders, the right one goes to the idlest other."""
     hint = parent.replica(parent.preferred_leader)
     first = hint.node if hint else 0
-    usable = situation.health.usable - situation.short_of_space - {first}
+    usable = situation.healthy - {first}
     others = [member.node for member in seal.members if member.node in usable and not member.log_only]
     if situation.rules.leaders == "gathered" or not others:
         return first, first

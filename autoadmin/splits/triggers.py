@@ -146,7 +146,7 @@ def _is_near_limit(topology: Topology, partition: Partition, rate: Load) -> bool
 
 def _has_spare_node(situation: Situation, partition: Partition, leader: int) -> bool:
     """Whether another node could lead a child and has CPU for it. Gathered leaders never move there."""
-    usable = situation.health.usable - situation.short_of_space - {leader}
+    usable = situation.healthy - {leader}
     others = (place.node for place in partition.wanted_voters if place.node in usable and not place.log_only)
     spare = any(situation.seen.nodes[node].cpu_spare >= SPARE_CPU_MIN for node in others)
     return spare and situation.rules.leaders == "spread"

@@ -10,7 +10,7 @@ import pytest
 from tests.property.worlds.balancing import GB, ON_DISK, Volume, World
 from tests.support.tiers import tiered
 from trizone.autoadmin.plans import balance, disks, view
-from trizone.autoadmin.plans.room import without_filling
+from trizone.autoadmin.plans.room import sparing
 
 SEEDS = 40
 
@@ -192,4 +192,4 @@ def test_a_disk_that_other_programs_have_mostly_filled_takes_small_tables():
 
 def test_new_partitions_avoid_a_filling_disk_if_the_zone_has_another():
     topology = at_rest([0], 2).catalog.topology
-    assert without_filling(topology, {1, 2, 10, 11}, frozenset({1, 10})) == {1, 2, 11}
+    assert sparing(topology, {1, 2, 10, 11}, frozenset({1, 10})) == {1, 2, 11}
