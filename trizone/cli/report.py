@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from trizone.client.clock_status import describe_clocks
+from trizone.client.sickness_status import describe_sickness
 from trizone.client.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus, health_of
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.clients.commands import NodeStatus
@@ -15,7 +16,7 @@ from trizone.local.terminal import GREEN, RED, YELLOW, Styled, counted, print_ta
 
 COLOURS = {
     **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),
-    **dict.fromkeys(("rebuilding", "draining", "candidate", "learner"), YELLOW),
+    **dict.fromkeys(("rebuilding", "draining", "candidate", "learner", "impaired"), YELLOW),
 }
 WORST_FIRST = ("no majority", "no leader", "degraded", "rebuilding", "ok")
 HASH_DIGITS = 8
@@ -27,6 +28,8 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     if as_json:
         content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
         content |= {"problems": status.problems} if status.problems else {}
+        content |= {"impaired": status.impaired} if status.impaired else {}
+        content |= {"broken_links": status.broken_links} if status.broken_links else {}
         content |= {"clocks": status.clocks} if status.clocks else {}
         content |= {"unevaluable_denies": status.unevaluable_denies} if status.unevaluable_denies else {}
         content |= {"unmatched_denies": status.unmatched_denies} if status.unmatched_denies else {}
@@ -54,6 +57,8 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     else:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         print("\n--details shows every partition and replica, --table NAME those of one table.")
+    for finding, remedy in describe_sickness(status.impaired, status.broken_links):
+        print(f"\n{printable(finding)}\n  {printable(remedy)}")
     _show_problems(status)
     for line in describe_clocks(status.clocks):
         print(f"\n{printable(line)}")
@@ -127,11 +132,14 @@ def _state(state: str, remark: str = "") -> Styled:
 
 def _processes(status: Status) -> Iterator[Sequence[object]]:
     roles = {member.name: member.role for member in status.auto_admins}
+    impaired = {each.node for each in status.impaired}
     for process in status.processes:
         if not process.pid:
             state = "down"
         elif process.address in status.silent:
             state = "silent"
+        elif process.role == "storagenode" and process.name in impaired:
+            state = "impaired"
         else:
             state = roles[process.name] if process.role == "autoadmin" else "up"
         yield process.name, process.role, _state(state), process.zone, process.pid, process.address, process.metrics

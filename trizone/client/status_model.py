@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from trizone.client.clock_status import ClockProblem, clock_problems
+from trizone.client.sickness_status import BrokenLink, ImpairedNode, broken_links, impaired_nodes
 from trizone.cluster.catalog.convert import partition_from_wire, record_from_wire
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import merge_records
@@ -165,6 +166,8 @@ class Status:
     events: tuple[tuple[float, str], ...] = ()
     """The Unix time and the text of the latest failures and elections."""
     clocks: tuple[ClockProblem, ...] = ()
+    impaired: tuple[ImpairedNode, ...] = ()
+    broken_links: tuple[BrokenLink, ...] = ()
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -201,6 +204,8 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         unmatched_denies=tuple(sorted(set(survey.unmatched_denies))),
         events=tuple((each.time, each.text) for member in members.values() for each in member.events),
         clocks=clock_problems(reports.values()),
+        impaired=impaired_nodes(reports.values()),
+        broken_links=broken_links(reports.values(), {node.node: node.name for node in catalog.nodes}),
     )
 
 
@@ -350,16 +355,17 @@ def _survivors(
 
 def partitions(
     catalog: common_pb2.CatalogUpdate,
-    reports: Iterable[node_pb2.Report],
+    reports: Collection[node_pb2.Report],
     state: int = common_pb2.PartitionRecord.ACTIVE,
 ) -> tuple[PartitionStatus, ...]:
     """Partitions by table and range: places from the catalog, roles and positions from the nodes' own reports."""
     reported = {report.node.node: {replica.replica: replica for replica in report.replicas} for report in reports}
+    hung = {report.node.node for report in reports if report.impairment.hung_s}
     names = {record.table: record.name for record in catalog.tables}
     tables = {record.table: _shown_name(record, names) for record in catalog.tables}
     nodes = {record.node: record for record in catalog.nodes}
     found = [
-        _partition(record, tables.get(record.table, ""), nodes, reported)
+        _partition(record, tables.get(record.table, ""), nodes, reported, hung)
         for record in catalog.partitions
         if record.state == state
     ]
@@ -379,7 +385,7 @@ def _shown_name(record: common_pb2.TableRecord, names: Mapping[int, str]) -> str
 
 
 def _partition(
-    record: common_pb2.PartitionRecord, table: str, nodes: dict[int, Any], reported: dict[int, Any]
+    record: common_pb2.PartitionRecord, table: str, nodes: dict[int, Any], reported: dict[int, Any], hung: set[int]
 ) -> PartitionStatus:
     leader, epoch, replicas = None, 0, []
     for place in record.replicas:
@@ -405,7 +411,7 @@ def _partition(
         epoch,
         leader,
         tuple(replicas),
-        _state(record, reported),
+        _state(record, reported, hung),
         keys=(partition.low.hex(), None if partition.high == AFTER_ALL_KEYS else partition.high.hex()),
         items=counts.items if counts else None,
         size_bytes=counts.size if counts else None,
@@ -415,10 +421,11 @@ def _partition(
     )
 
 
-def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any]) -> str:
+def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any], hung: set[int]) -> str:
     wanted = [place for place in record.replicas if place.replica not in record.leaving]
     replicas = (None if place.log_only else reported.get(place.node, {}).get(place.replica) for place in wanted)
     whole = all(replica is not None and not replica.trouble for replica in replicas)
+    whole = whole and hung.isdisjoint(place.node for place in wanted)
     stands_in = record.leaving and any(place.log_only for place in wanted)  # nothing is being copied
     if record.change and not stands_in:
         return "rebuilding"

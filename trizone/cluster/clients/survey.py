@@ -85,11 +85,14 @@ async def take_survey(
     answered = {node_pb2.Report.FromString(answer).node.node for answer in from_nodes.values()}
     others = {node.address for node in catalog.nodes if not node.removed and node.node not in answered} - set(seeds)
     from_nodes |= await _call_all(transport, others, "Node/Status", to_node, node_timeout_s)
+    reports = list(from_nodes.values())
+    if len(reports) < sum(not node.removed for node in catalog.nodes):
+        reports += _of_relayed_nodes(reports, replies.values())
     users = (user_from_wire(each).user for each in catalog.users if may_have_conditions(each.definition.decode()))
     denies, unmatched = unevaluable_denies(users, ()), find_unmatched(catalog)
     catalog.ClearField("users")
     members = {address: _member_only(replies[address]) if address in replies else None for address in auto_admins}
-    return Survey(region, catalog.SerializeToString(), list(from_nodes.values()), members, denies, unmatched)
+    return Survey(region, catalog.SerializeToString(), reports, members, denies, unmatched)
 
 
 async def node_reports(transport: Transport, cluster_id: str, addresses: Collection[str]) -> list[node_pb2.Report]:
@@ -107,6 +110,15 @@ async def connected_routers(
     answers = await _call_all(transport, auto_admins, "Admin/Status", request)
     replies = map(admin_pb2.StatusReply.FromString, answers.values())
     return next((list(reply.routers) for reply in replies if reply.member.serving), None)
+
+
+def _of_relayed_nodes(answers: Iterable[bytes], members: Iterable[admin_pb2.StatusReply]) -> list[bytes]:
+    """Return auto-admin's reports of the nodes that did not answer, but that a relay reaches. They are not down."""
+    reports = [node_pb2.Report.FromString(answer) for answer in answers]
+    relayed = {link.node for report in reports for link in report.broken_links if link.is_relayed}
+    missing = relayed - {report.node.node for report in reports}
+    known = {report.node.node: report for member in members for report in member.nodes} if missing else {}
+    return [known[node].SerializeToString() for node in sorted(missing & known.keys())]
 
 
 def _newest(catalogs: Iterable[common_pb2.CatalogUpdate]) -> common_pb2.CatalogUpdate:

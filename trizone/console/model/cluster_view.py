@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
+from trizone.client.clock_status import describe_clocks
+from trizone.client.sickness_status import describe_sickness
 from trizone.client.status_model import PartitionStatus, Status, health_of
 from trizone.cluster.catalog.splits import DELETED_MARK
 from trizone.cluster.faults.model import FaultStatus
@@ -30,6 +32,7 @@ BUSY_UNITS: Final = 100
 CHIPS_MAX: Final = 32
 COLOURS: Final = 8
 """console.css has this many colours for tables."""
+_WORST_FIRST: Final = ("no majority", "no leader", "degraded", "impaired", "rebuilding")
 _STOPPED: Final = {"kill": "killed", "freeze": "frozen"}
 _CLOCK_ROLES: Final = ("router", "autoadmin", "replicator")
 """Besides storage nodes, the fault wrong-clock takes these."""
@@ -54,6 +57,12 @@ class NodeSummary(NamedTuple):
     size_bytes: int
     load: float
     chips: tuple[ReplicaChip, ...]
+    is_impaired: bool = False
+
+    @property
+    def shown_state(self) -> str:
+        """`state`, unless the node is up but impaired."""
+        return "impaired" if self.is_impaired and self.state == "up" else self.state
 
 
 @dataclass(frozen=True)
@@ -71,6 +80,7 @@ class ClusterPicture:
             for replica in partition.replicas:
                 hosted[replica.node].append((partition, replica.role))
         stopped, nodes = stopped_nodes(self.faults), {}
+        impaired = {each.node for each in self.status.impaired}
         colours = {table.name: number % COLOURS for number, table in enumerate(self.status.tables)}
         for process in (each for each in self.status.processes if each.role == "storagenode"):
             name, own = process.name, hosted[process.name]
@@ -83,16 +93,26 @@ class ClusterPicture:
             )
             state = stopped.get(name, "down" if process.address in self.status.silent else "up")
             size = sum(each.size_bytes or 0 for each, role in own if role != "log")
-            nodes[name] = NodeSummary(process.zone or "", state, len(led), len(own), size, sum(_units(led)), chips)
+            nodes[name] = NodeSummary(
+                process.zone or "", state, len(led), len(own), size, sum(_units(led)), chips, name in impaired
+            )
         return nodes
 
     @cached_property
     def health(self) -> str:
-        """The worst state of any partition."""
+        """The worst state of any partition, or "impaired" if only a node or a link is sick."""
         states = {health_of(each, self.status) for each in self.status.partitions}
         if any(node.state != "up" for node in self.nodes.values()) or not self.status.has_catalog:
             states.add("degraded")
-        return next((each for each in ("no majority", "no leader", "degraded", "rebuilding") if each in states), "ok")
+        if self.status.impaired or self.status.broken_links:
+            states.add("impaired")
+        return next((each for each in _WORST_FIRST if each in states), "ok")
+
+    @property
+    def findings(self) -> list[str]:
+        """A paragraph for each impaired node, broken link and wrong clock, with its remedy."""
+        sickness = describe_sickness(self.status.impaired, self.status.broken_links)
+        return [*map(" ".join, sickness), *describe_clocks(self.status.clocks)]
 
     @property
     def busy(self) -> bool:
@@ -116,7 +136,7 @@ class ClusterPicture:
     def layout(self) -> object:
         """Equal for pictures that differ only in load and sizes."""
         partitions = [(each.partition, each.leader, each.state) for each in self.status.partitions]
-        return partitions, self.status.silent, list(self.work_rows()), list(self.service_rows())
+        return partitions, self.status.silent, self.health, list(self.work_rows()), list(self.service_rows())
 
     @cached_property
     def refresh_s(self) -> float:

@@ -10,7 +10,6 @@ from typing import Final
 
 from nicegui import ui
 
-from trizone.client.clock_status import describe_clocks
 from trizone.cluster.monitoring.traffic import STEP_S
 from trizone.console.model.cells import GridCell, rate_text, size_or_unknown, time_text
 from trizone.console.model.cluster_forms import split_partition
@@ -63,7 +62,7 @@ class _ClusterMap:
         with box("stack") as self._body:
             self._tiles = Redrawn("tiles", draw_tiles)
             self._problem = ProblemLine()
-            self._clocks = text(classes="problem")
+            self._findings = Redrawn("stack", _draw_findings)
             self._zones = Redrawn("zones", self._draw_zones)
             self._legend = Redrawn("chips", _draw_legend)
             self._code = CodePanel(frame.session.options, expanded=False)
@@ -119,7 +118,7 @@ class _ClusterMap:
         self._body.visible, allowed = True, picture.faults is not None
         show_state(self._health, picture.health)
         self._hint.text = picture.hint
-        self._clocks.text = " ".join(describe_clocks(picture.status.clocks))
+        self._findings.show(picture.findings)
         self._tiles.show(picture.totals())
         self._zones.show({name: node.zone for name, node in picture.nodes.items()})
         for name, node in picture.nodes.items():
@@ -174,15 +173,20 @@ class _NodeCard:
                 ActionButton("Restart", partial(inject, "restart", name))
 
     def show(self, node: NodeSummary, *, faults_allowed: bool) -> None:
-        if node.state != self._state.text:
-            self._card.classes(replace=f"card node {node.state}")
-        show_state(self._state, node.state)
+        if node.shown_state != self._state.text:
+            self._card.classes(replace=f"card node {node.shown_state}")
+        show_state(self._state, node.shown_state)
         leads = f"Leads {node.leaders:,} of {node.replicas:,}"
         self._figures.text = f"{leads} · {size_or_unknown(node.size_bytes)} · {rate_text(node.load)} units/s"
         self._chips.show((node.chips, node.replicas - len(node.chips)))
         self._buttons.visible = faults_allowed
         self._kill.allow(node.state != "killed")
         self._freeze.allow(node.state == "up")
+
+
+def _draw_findings(findings: list[str]) -> None:
+    for finding in findings:
+        text(finding, "problem")
 
 
 def _draw_chips(replicas: tuple[tuple[ReplicaChip, ...], int]) -> None:
