@@ -85,6 +85,12 @@ groups:
         expr: >-
           clamp_min(region:trizone_partitions:last1d - sum by (region) (zone:trizone_leaders_serving:sum)
           or region:trizone_partitions:last1d, 0)
+      # A node that is down answers no heartbeats either, but then no link is at fault.
+      - record: link:trizone:broken
+        expr: >-
+          group by (region, source, target) (trizone_storagenode_link_broken
+          * on (instance) group_left (region) instance:trizone:info)
+          and on (region, target) label_replace(node:trizone:up == 1, "target", "$1", "name", "(.*)")
       - record: status:trizone_requests:irate
         expr: >-
           sum by (region, status) (irate(trizone_router_requests_total[2m])
@@ -331,6 +337,31 @@ groups:
         annotations:
           summary: "{{ with $labels.region }}{{ . }}: {{ end }}The log of {{ $labels.name }} has {{ $value | humanizePercentage }} of its bound"
           runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonelogdoesnotshrink'
+      - alert: TrizoneDiskHangs
+        expr: >-
+          (trizone_storagenode_flush_age_seconds > 10)
+          * on (instance) group_left (region, zone, name) instance:trizone:name
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ with $labels.region }}{{ . }}: {{ end }}The disk of {{ $labels.name }} has not answered for {{ $value | humanizeDuration }}: check it, or replace the node"
+          runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonediskhangs'
+      - alert: TrizoneNodeImpaired
+        expr: >-
+          (trizone_storagenode_impaired{reason=~"slow-.*"} == 1)
+          * on (instance) group_left (region, zone, name) instance:trizone:name
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.name }} is impaired ({{ $labels.reason }}): check its {{ if eq $labels.reason "slow-disk" }}disk{{ else if eq $labels.reason "slow-network" }}network{{ else }}CPU and memory{{ end }}, or drain it'
+          runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonenodeimpaired'
+      - alert: TrizoneLinkBroken
+        expr: link:trizone:broken
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.source }} does not reach {{ $labels.target }}, which is running: check the network between them"
+          runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonelinkbroken'
       - alert: TrizoneFlushSlow
         expr: >-
           (histogram_quantile(0.99, sum by (le, instance) (rate(trizone_storagenode_flush_seconds_bucket[5m]))) > 0.25)

@@ -20,6 +20,7 @@ _ERRORS = _ANSWERS + '{status=~"5.."}'
 _STALLED = "region:trizone_stalled:info"
 _NO_ROUTER = f"{_REGIONS} unless region:trizone_routers:count"
 _NO_NODE = f"sum by (region) ({_NODES}) == 0"
+_IMPAIRED = located("trizone_storagenode_impaired")
 
 DOWN = f"group by (region, name) ({_NODES} == 0 or instance:trizone:down)"
 FAULTS = f"group by (region, kind, target) {located('trizone_autoadmin_fault_injected')}"
@@ -151,6 +152,28 @@ FAILED = (
         link=_TO_NODES,
         colors={0: GREEN, 1: RED},
         texts={0: "none", 1: "down"},
+    ),
+    Stat(
+        "Impaired nodes",
+        "They run, but others have taken their work. Check what the reason names, or drain the node.",
+        or_unknown(
+            f"sum by (region, name, reason) {_IMPAIRED} > 0 or on (region) sum by (region) {_IMPAIRED}",
+            "{{region}} {{name}} {{reason}}",
+        ),
+        width=12,
+        link=_TO_NODES,
+        colors={0: GREEN, 1: ORANGE},
+        texts={0: "none", 1: "impaired"},
+    ),
+    Stat(
+        "Broken links",
+        "The first process does not reach the second, a running storage node. Check the network between them.",
+        or_unknown(
+            f"link:trizone:broken or on (region) 0 * sum by (region) {_IMPAIRED}", "{{region}} {{source}} {{target}}"
+        ),
+        width=12,
+        colors={0: GREEN, 1: ORANGE},
+        texts={0: "none", 1: "broken"},
     ),
 )
 

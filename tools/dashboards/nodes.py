@@ -40,6 +40,23 @@ NODE = Board(
                     ),
                     unit="s",
                 ),
+                Panel(
+                    "Age of the running flush",
+                    "A flush that never ends is in no percentile. After 10 s the disk counts as hung.",
+                    (_by_node(_node("flush_age_seconds")),),
+                    unit="s",
+                ),
+                Panel(
+                    "Round trip to the nearest peer",
+                    "Of a heartbeat. It is 0 while the node leads nothing and no node seems slow.",
+                    (_by_node(_node("peer_round_trip_seconds")),),
+                    unit="s",
+                ),
+                Panel(
+                    "Impaired",
+                    "1 while others take the node's work. The overview and trizone status give the reason.",
+                    (_by_node(f"sum without (reason) ({_node('impaired')})"),),
+                ),
                 Panel("Flushes", "Per second.", (_by_node(_node_rate("flushes")),), unit="ops"),
                 Panel(
                     "Size of a batch",

@@ -593,6 +593,85 @@ tests:
       - eval_time: 30m
         alertname: TrizoneLogDoesNotShrink
         exp_alerts: []
+  - name: TrizoneDiskHangs fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_storagenode_info{job="storagenode",instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_storagenode_flush_age_seconds{instance="n1:9090"}', values: "0+60x10" }
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: TrizoneDiskHangs
+        exp_alerts:
+          - exp_labels: { severity: page, instance: "n1:9090", name: node-n1, zone: a, region: us-east-1 }
+            exp_annotations:
+              summary: "us-east-1: The disk of node-n1 has not answered for 4m 0s: check it, or replace the node"
+              runbook_url: https://docs.example.com/runbook#trizonediskhangs
+  - name: TrizoneDiskHangs stays silent
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_storagenode_info{job="storagenode",instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_storagenode_flush_age_seconds{instance="n1:9090"}', values: "0 0 2 0 30 0" }
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: TrizoneDiskHangs
+        exp_alerts: []
+  - name: TrizoneNodeImpaired fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_storagenode_info{job="storagenode",instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_storagenode_impaired{instance="n1:9090",reason="slow-network"}', values: "1x10" }
+      - { series: 'trizone_storagenode_impaired{instance="n1:9090",reason="slow-disk"}', values: "0x10" }
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: TrizoneNodeImpaired
+        exp_alerts:
+          - exp_labels: { severity: ticket, reason: slow-network, instance: "n1:9090", name: node-n1, zone: a, region: us-east-1 }
+            exp_annotations:
+              summary: "us-east-1: node-n1 is impaired (slow-network): check its network, or drain it"
+              runbook_url: https://docs.example.com/runbook#trizonenodeimpaired
+  - name: TrizoneNodeImpaired stays silent
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_storagenode_info{job="storagenode",instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_storagenode_impaired{instance="n1:9090",reason="no-space"}', values: "1x10" }
+      - { series: 'trizone_storagenode_impaired{instance="n1:9090",reason="slow-disk"}', values: "0 0 0 0 1 0" }
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: TrizoneNodeImpaired
+        exp_alerts: []
+  - name: TrizoneLinkBroken fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_storagenode_info{job="storagenode",instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_storagenode_info{job="storagenode",instance="n2:9090",name="node-n2",zone="b",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_autoadmin_info{instance="m:9090",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_autoadmin_node_heard{instance="m:9090",name="node-n2",zone="b"}', values: "1x10" }
+      - { series: 'trizone_storagenode_link_broken{instance="n1:9090",source="node-n1",target="node-n2",relayed="false"}', values: "1x10" }
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: TrizoneLinkBroken
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: us-east-1, source: node-n1, target: node-n2 }
+            exp_annotations:
+              summary: "us-east-1: node-n1 does not reach node-n2, which is running: check the network between them"
+              runbook_url: https://docs.example.com/runbook#trizonelinkbroken
+  - name: TrizoneLinkBroken stays silent
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_storagenode_info{job="storagenode",instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_autoadmin_info{instance="m:9090",region="us-east-1"}', values: "1x10" }
+      - { series: 'trizone_autoadmin_node_heard{instance="m:9090",name="node-n2",zone="b"}', values: "0x10" }
+      - { series: 'trizone_storagenode_link_broken{instance="n1:9090",source="node-n1",target="node-n2",relayed="false"}', values: "1x10" }
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: TrizoneLinkBroken
+        exp_alerts: []
   - name: TrizoneFlushSlow fires
     interval: 1m
     external_labels: { runbook: "https://docs.example.com/runbook" }
