@@ -32,6 +32,7 @@ from tests.simulation.scenarios.storm import Plan, run_storm
 from tests.simulation.scenarios.strong import draw_strong, run_strong
 from tests.simulation.scenarios.triggers import draw_triggers, run_triggers
 from tests.simulation.scenarios.vectors import draw_vectors, run_vectors
+from tests.simulation.sick.scenario import draw_sick, run_sick
 from tests.simulation.swarm.plans import draw_swarm
 from tests.simulation.swarm.scenario import run_swarm
 
@@ -49,6 +50,7 @@ SCENARIOS = {
     "lazy": (draw_lazy, run_lazy),
     "clocks": (draw_clocks, run_clocks),
     "swarm": (draw_swarm, run_swarm),
+    "sick": (draw_sick, run_sick),
 }
 """For each, the plan of a seed and the function that runs it."""
 HUNG_S = 1800
@@ -62,7 +64,7 @@ def main() -> int:
         choices=tuple(SCENARIOS),
         default="storm",
         help="one cluster, several, a strong table, many splits, overload, triggers, backups, keys, vectors, size, "
-        "lazy partitions, wrong clocks, or short storms that aim at recovery",
+        "lazy partitions, wrong clocks, short storms that aim at recovery, or sick nodes",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

@@ -17,6 +17,9 @@ from tests.simulation.harness.cluster import Member, NodeMember, SimulatedCluste
 Sickness: TypeAlias = Callable[[SimulatedCluster, NodeMember], AbstractAsyncContextManager[None]]
 _Link: TypeAlias = tuple[str, str]
 
+GRACE_S: Final = 10.0
+"""How long a cluster may take to get around a sick node."""
+
 
 def busiest(nodes: Sequence[NodeMember]) -> NodeMember:
     """Return the node that leads most partitions, and among equals the one with most replicas."""

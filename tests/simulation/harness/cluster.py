@@ -188,6 +188,7 @@ class NodeMember(Member):
             checkpoints=OFTEN,
             restored_at_start_bytes=1 << 30 if self.name == "node-a" else 0,
             lazy_partitions=self._cluster.is_lazy,
+            cpu_seconds=lambda: process.cpu_s,
         )
         self.node = StorageNode(self._settings, seams)
         process.start(self._live(self.node))

@@ -14,7 +14,7 @@ from typing import Any, Final
 from unittest.mock import patch
 
 from tests.simulation.checkers.replicas import converged, describe
-from tests.simulation.faults.sickness import ROWS, busiest
+from tests.simulation.faults.sickness import GRACE_S, ROWS, busiest
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import RouterMember, SimulatedCluster
 from tests.simulation.harness.noticed import noticed_errors
@@ -36,7 +36,7 @@ class Load:
     """The fault lasts `seconds`. Requests count if they begin at least `grace_s` after it has."""
 
     seconds: float = 60.0
-    grace_s: float = 10.0
+    grace_s: float = GRACE_S
     rate: float = 20.0
     """Of puts a second, and also of reads."""
     partitions: int = 3

@@ -7,7 +7,9 @@ from random import Random
 from typing import Final
 
 from tests.simulation.faults import keys
+from tests.simulation.faults.sickness import SICKNESSES
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS
+from tests.simulation.harness.seeds import SWARM_FAILED
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.storm import Features, Plan
 from tests.simulation.swarm.thresholds import LOWERED
@@ -26,6 +28,10 @@ OBSTACLES: Final = (
 ENCRYPTING_S: Final = 2.0
 """A storm lasts so much longer if all processes restart in it to get a key service."""
 OF_AUTO_ADMIN: Final = ("full or failing auto-admin", "full or failing auto-admin", "wiped auto-admin")
+SICK_SHARE: Final = 0.3
+"""Of the seeds, those whose lasting fault is a sick node."""
+_KEEP_THEIR_FAULT: Final = SWARM_FAILED[: SWARM_FAILED.index(20353) + 1]
+"""These failed beside dead nodes or wrong clocks."""
 
 
 @dataclass(frozen=True)
@@ -75,7 +81,10 @@ def draw_swarm(seed: int) -> SwarmPlan:
         log_replicas=log_replicas,
     )
     seconds = plan.seconds + (ENCRYPTING_S if plan.plain_seconds else 0)
-    return replace(plan, seconds=seconds, focus=random.choice(["", *_focuses(plan)]))
+    plan = replace(plan, seconds=seconds, focus=random.choice(["", *_focuses(plan)]))
+    if random.random() < SICK_SHARE and seed not in _KEEP_THEIR_FAULT:
+        return replace(plan, lasting=random.choice(list(SICKNESSES)))
+    return plan
 
 
 def _focuses(plan: SwarmPlan) -> list[str]:

@@ -10,10 +10,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from tests.simulation.checkers.liveness import liveness_violations
+from tests.simulation.checkers.liveness import Bounds, liveness_violations
 from tests.simulation.checkers.replicas import IN_USE, describe, replicas_of, topology_of
 from tests.simulation.faults.disks import is_indispensable
 from tests.simulation.faults.lasting import LASTING, machines_in
+from tests.simulation.faults.sickness import GRACE_S, SICKNESSES
 from tests.simulation.harness.shape import ZONES
 from tests.simulation.scenarios.scenario import MOVED_SECONDS, SCRUBBED, Failed, Mutate, Outcome, run_scenario
 from tests.simulation.scenarios.storm import ItemScenario
@@ -107,8 +108,9 @@ class _Swarm(ItemScenario):
         storm.counts[f"lasting {lasting}"] += 1
         cluster.totals["lasting faults beside the damaged zone"] += zone != storm.unlucky_zone
         cluster.trace.note(f"lasting fault in {zone}: {lasting}")
+        bounds = Bounds(grace_s=GRACE_S) if lasting in SICKNESSES else Bounds()
         async with LASTING[lasting](storm, machines_in(cluster, zone)):
-            if found := await liveness_violations(cluster):
+            if found := await liveness_violations(cluster, bounds):
                 self.violations += [f"with {lasting} in {zone}:", *found]
         await storm.heal()
 

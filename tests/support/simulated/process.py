@@ -30,6 +30,8 @@ class Process:
         self.dying = False
         self.backlog: deque[asyncio.Handle] | None = None
         """While it works: the callbacks that wait for that to end."""
+        self.cpu_s = 0.0
+        """The virtual time for which it has worked."""
         self._failed = failed
         self._held: list[asyncio.Handle] = []
         self._tasks: dict[asyncio.Task[Any], None] = {}

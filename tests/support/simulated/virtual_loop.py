@@ -123,6 +123,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         worked, self._worked = self._worked, 0.0
         if not worked or process.dying:
             return False
+        process.cpu_s += worked
         process.backlog = process.backlog or deque()
         self.call_at(self._now + worked, self._go_on, process, context=Context())
         return True
