@@ -33,5 +33,6 @@ def attempt_of(headers: Mapping[bytes, bytes]) -> int:
 
 
 def shortened(text: str) -> str:
-    """At most `TEXT_MAX` characters and an ellipsis."""
-    return text if len(text) <= TEXT_MAX else text[:TEXT_MAX] + "..."
+    """At most `TEXT_MAX` characters and an ellipsis, without lone surrogates, which would spoil a page of JSON."""
+    start = text[:TEXT_MAX].encode(errors="replace").decode()
+    return start if len(text) <= TEXT_MAX else start + "..."

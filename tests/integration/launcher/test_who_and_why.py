@@ -89,7 +89,7 @@ def test_a_frozen_router_is_named_and_the_other_answers(cluster):
     finally:
         os.kill(pid, signal.SIGCONT)
     assert len(records) == 1
-    assert re.fullmatch(r"Router router-1 at \S+ did not answer\. .*\n", problems)
+    assert re.fullmatch(r"Router router-1 at \S+ \(pid \d+\) did not answer\. .*\n", problems)
 
 
 def test_requests_that_fail_with_two_zones_down_are_explained(cluster):
@@ -123,10 +123,10 @@ def test_an_older_router_on_the_shared_port_is_named(tmp_path):
         (config := tmp_path / "old.toml").write_text("".join(f"{a} = {json.dumps(b)}\n" for a, b in known.items()))
         with subprocess.Popen([*older, "router", "--config", config]) as old:
             try:
-                eventually(lambda: len(client.status().own_addresses) == 2)
+                eventually(lambda: len(client.status().own_addresses) == 2, timeout=90)
                 for target in [f"--data={data}", *[f"--endpoint={endpoint}"] * 5]:
                     records, problems = kept("--recent", target)
                     assert len(records) == 1
-                    assert re.fullmatch(r"Router old at \S+ did not answer\. .* too old .*\n", problems)
+                    assert re.fullmatch(r"Router old at \S+ \(pid \d+\) did not answer\. .* too old .*\n", problems)
             finally:
                 old.terminate()

@@ -16,6 +16,7 @@ from unittest.mock import patch
 
 import pytest
 
+from trizone.cluster.monitoring.log_lines import AUDIT_LOGGER
 from trizone.cluster.process import StartError, run_service
 from trizone.cluster.runtime import allocator
 from trizone.cluster.settings import AutoAdminSettings
@@ -30,6 +31,7 @@ def _root_logger_as_before() -> Iterator[None]:
     yield
     root.handlers[:] = handlers
     root.setLevel(level)
+    logging.getLogger(AUDIT_LOGGER).setLevel(logging.NOTSET)
 
 
 @pytest.fixture

@@ -22,12 +22,13 @@ from tests.support.fakes.router import (
     topology,
     written,
 )
-from trizone.cluster.monitoring.kept_requests import WEIGHTS_MAX, KeptQuery, KeptRequests
+from trizone.cluster.monitoring.kept_requests import WEIGHTS_MAX, KeptQuery, KeptRequests, RouterIdentity
 from trizone.cluster.monitoring.log_lines import ConsoleFormatter
 from trizone.cluster.monitoring.request_feed import RECORD_LENGTH, RequestPart, RequestRecord
 from trizone.cluster.monitoring.slow_log import LINES_PER_SECOND
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
+from trizone.router.admin.request_records import shortened
 from trizone.router.http.messages import HttpRequest
 
 KEY = {"pk": {"S": "secret"}, "sk": {"S": "1"}}
@@ -173,3 +174,12 @@ def test_large_records_take_the_room_of_several():
 def test_a_query_survives_its_url():
     query = KeptQuery("a&b=c d", "täble", slow=True, limit=3, seen="/[::1]:80/7,/127.0.0.1:81/8")
     assert KeptQuery.from_target(query.target("/path").encode()) == query
+
+
+def test_workers_with_one_name_and_one_shared_address_are_told_apart():
+    one, other = (RouterIdentity("router", f"127.0.0.1:{each}", "10.0.0.1:8000", each) for each in (1, 2))
+    assert (str(one) != str(other), one.tag != other.tag) == (True, True)
+
+
+def test_a_kept_text_can_be_encoded():
+    assert shortened("ä\ud800").encode() == "ä?".encode()

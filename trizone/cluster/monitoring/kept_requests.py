@@ -37,7 +37,7 @@ class RouterIdentity(msgspec.Struct, frozen=True):
     pid: int
 
     def __str__(self) -> str:
-        return f"{self.name} at {self.advertised or self.address}"
+        return f"{self.name} at {self.advertised or self.address} (pid {self.pid})"  # workers may share the other two
 
     @property
     def tag(self) -> str:
