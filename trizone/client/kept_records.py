@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -30,9 +30,6 @@ from trizone.cluster.monitoring.kept_requests import (
 from trizone.cluster.monitoring.request_feed import RequestRecord
 from trizone.errors import AccessError, ClientError, RefusedError
 from trizone.router.http.messages import CLUSTER_HEADER
-
-if TYPE_CHECKING:
-    from trizone.client.cluster_client import ClusterClient
 
 TIMEOUT_S: Final = 3.0
 """For one answer. It exceeds the time for which a router waits for auto-admin."""
@@ -61,36 +58,13 @@ class Collected(msgspec.Struct, Generic[_Record], frozen=True):
 def kept_requests(routers: Sequence[RouterClient], query: KeptQuery) -> tuple[list[RequestRecord], list[str]]:
     """Return the matching requests of all routers, oldest first, and the `Collected.problems`. Raises ClientError."""
     collected = collect(routers, REQUESTS_PATH, KeptPage[RequestRecord], query)
-    return _merged(collected), collected.problems
-
-
-def kept_requests_report(client: ClusterClient) -> dict[str, Any]:
-    """Return all kept requests as plain data without keys, values or expressions, for others to read.
-
-    The members are `requests`, oldest first, the `routers` that have answered, and `problems`. Raises ClientError if no
-    router answers, or the credentials are refused.
-    """
-    collected = collect(client.routers, REQUESTS_PATH, KeptPage[RequestRecord], KeptQuery())
-    requests = [msgspec.to_builtins(each.without_data()) for each in _merged(collected)]
-    return {"requests": requests, "routers": list(collected.by_router), "problems": collected.problems}
+    named = (replace(each, router=router) for router, records in collected.by_router.items() for each in records)
+    return sorted(named, key=lambda each: each.time), collected.problems
 
 
 def audit_records(routers: Sequence[RouterClient]) -> Collected[AuditRecord]:
     """Return the latest audit records of all routers. Only admins may. Raises ClientError."""
     return collect(routers, AUDIT_PATH, KeptPage[AuditRecord], KeptQuery())
-
-
-def audit_report(client: ClusterClient) -> dict[str, Any]:
-    """Return the routers' audit records as `kept_requests_report` does the requests, but under `changes`."""
-    collected = audit_records(client.routers)
-    records = sorted((each for kept in collected.by_router.values() for each in kept), key=lambda each: each.time)
-    changes = msgspec.to_builtins(records)
-    return {"changes": changes, "routers": list(collected.by_router), "problems": collected.problems}
-
-
-def _merged(collected: Collected[RequestRecord]) -> list[RequestRecord]:
-    named = (replace(each, router=router) for router, records in collected.by_router.items() for each in records)
-    return sorted(named, key=lambda each: each.time)
 
 
 def collect(

@@ -12,8 +12,7 @@ from tests.integration.console.samples import key, new_table
 from tests.integration.threaded_services import ThreadedServices
 from trizone import Cluster
 from trizone.cli.requests import Watcher
-from trizone.client.cluster_client import ClusterClient
-from trizone.client.kept_records import kept_requests, kept_requests_report
+from trizone.client.kept_records import kept_requests
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.cluster.monitoring import traffic, usage_feed
@@ -226,8 +225,6 @@ def test_kept_requests_follow_the_rules_of_the_feed(client_of, api):
     assert ("secret" in whole.parts[0].keys[0], whole.nodes[-1].outcome) == (True, "answered with an error")
     (hidden,), _ = kept_requests([client_of("nothing")], query)
     assert (hidden.request_id, hidden.nodes, hidden.message) == (whole.request_id, whole.nodes, "")
-    report = kept_requests_report(ClusterClient(api.endpoint, api.variables))
-    assert whole.request_id in json.dumps(report)
-    assert not re.search("secret|absent", json.dumps(report) + str(hidden))
+    assert not re.search("secret|absent", f"{hidden} {whole.without_data()}")
     with pytest.raises(AccessError):
         kept_requests([client_of("outsider")], query)

@@ -131,7 +131,8 @@ def test_a_long_table_name_leaves_the_split_button_in_view(page, url, api):
     name = "customer_complaints_with_comments_and_escalations"
     api.create_and_wait(forms.new_table(name, "", "pk", "S", "sk", "N").request)
     visit(page, url)
-    expect(page.get_by_role("row", name=name).first).to_contain_text("Split")
+    expect(section(page, "Partitions").get_by_role("row", name=name).first).to_contain_text("Split")
+    expect(section(page, "Events")).to_contain_text(name)
     assert not page.evaluate(OVERFLOW)
 
 
