@@ -136,7 +136,6 @@ class Gateway:
             if operation is None or received.method != b"POST":
                 operation = self._resolve(received, handler)
             handler.operation, handler.name, handler.protocol = operation, operation.name, operation.api.protocol
-            handler.is_audited = operation.is_audited
             if received.is_refused:  # shed by the HTTP layer; an earlier attempt of a retry may have written
                 raise overloaded(may_have_written=operation.may_write and may_be_retry(received.headers))
             account, handler.caller = self._authenticate(received, operation)
@@ -180,7 +179,7 @@ class Gateway:
         handler = InternalRequestHandler(self, received, self.clock.boottime(), lambda _: None)
         handler.operation, handler.name = operation, operation.name
         handler.plan, handler.body = operation.spec.plan, body
-        handler.is_audited, handler.caller, handler.cause = operation.is_audited, caller, cause
+        handler.caller, handler.cause = caller, cause
         if self._faults.active:
             handler.plan = self._faults.wrap_internal(operation)
         handler.context = self._context_of(received, operation, caller.access_key if caller else "", caller)

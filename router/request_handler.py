@@ -84,12 +84,13 @@ class RequestHandler:
     """The state of one request. Until its body is valid, `context` is the gateway's shared `base_context`."""
 
     __slots__ = (
-        "_gateway", "_received", "_respond", "_started_at", "body", "caller", "context", "faults", "is_audited",
+        "_gateway", "_received", "_respond", "_started_at", "body", "caller", "context", "faults",
         "name", "operation", "plan", "protocol", "replans", "reply", "request_id",
     )  # fmt: skip
 
     cause: HttpRequest | None = None  # the client's request on whose behalf an internal one runs
-    operation: Operation
+    operation: Operation  # unset until it is resolved
+    caller: Principal | None  # unset until the sender is authenticated, which is before the body is decoded
     plan: Planner  # the operation's planning function, or its wrapper while faults are injected
     reply: Callable[[storage_pb2.Reply], bytes]  # turns the node's reply to a `Single` into the response body
 
@@ -105,8 +106,6 @@ class RequestHandler:
         self.body: dict[str, Any] = _NO_BODY
         self.replans = 0  # how often the plan turned out to be stale
         self.faults: tuple[str, ...] = ()  # the kinds of the injected faults that have hit it
-        self.is_audited = False
-        self.caller: Principal | None = None  # known before the body is
 
     def make_plan(self) -> Plan:
         """Authorize the request and return its plan, by this router's current catalog. Raises ApiError."""
@@ -172,8 +171,11 @@ class RequestHandler:
 
     def audit(self, status: int, error: str) -> None:
         """Write the request's audit line, if it is an administrative change. `error` is the error's type or ""."""
-        if self.is_audited:
-            self._gateway.audit.add(self._change, self._received, self.caller, status, error, self.cause)
+        if hasattr(self, "operation") and self.operation.is_audited:
+            self._gateway.audit.add(self._change, self._received, self._known_caller(), status, error, self.cause)
+
+    def _known_caller(self) -> Principal | None:
+        return getattr(self, "caller", None)
 
     def _change(self) -> Change:
         """Describe the request, even if it was refused before its body was decoded."""
@@ -197,9 +199,8 @@ class RequestHandler:
         table = self.body.get("TableName", "")
         total_s = seconds + received.waited
         gateway.observer.answered(self.name, table if type(table) is str else "", answer.status, error, total_s)
-        if error or total_s >= gateway.slow_s or gateway.trails or gateway.feed.watched:
+        if error or total_s >= gateway.slow_s or gateway.trails or gateway.feed.watched or self.operation.is_audited:
             self._record(answer.status, error, message, seconds)
-        if self.is_audited:
             self.audit(answer.status, error)
         if gateway.usage.watched and self._is_valid():
             record_usage(gateway.usage, self.operation, self.body, self.context, error)
@@ -249,7 +250,7 @@ class RequestHandler:
             faults=self.faults,
             parts=parts,
             has_units=isinstance(self.context.executor, CallTap),
-            user=self.caller.user if self.caller else "",
+            user=caller.user if (caller := self._known_caller()) else "",
             replans=self.replans,
         )
 
