@@ -193,8 +193,10 @@ def _is_in_vain(situation: Situation, partition: Partition, joining: ReplicaPlac
 
     One on a draining node may be the last resort of a partition in which a log replica stands in.
     """
-    if joining.node in situation.short_of_space or joining.node in situation.health.hung:
-        return True  # it would hold a share of `rebuilds_at_once` for as long as its disk is full or hangs
+    if joining.node in situation.short_of_space:
+        return True  # it would hold a share of `rebuilds_at_once` for as long as its disk is full
+    if joining.node in situation.health.hung and _has_other_node(situation, partition, joining):
+        return True
     if joining.node in situation.absent and (joining.log_only or joining.replica < min(partition.leaving, default=0)):
         return True  # nothing was copied to a log replica, or to one that had returned
     if not situation.is_draining(joining):
@@ -206,6 +208,13 @@ def _is_in_vain(situation: Situation, partition: Partition, joining: ReplicaPlac
         or not stand_ins
         or bool(zones_left(situation, partition, (joining.replica, *stand_ins)))
     )
+
+
+def _has_other_node(situation: Situation, partition: Partition, joining: ReplicaPlace) -> bool:
+    """Whether another node of its zone could take the joining replica. A log replica would leave its node for that."""
+    taken = {place.node for place in partition.replicas if not place.log_only}
+    others = (node.id for node in situation.zones[joining.zone] if node.id not in taken)
+    return any(node in situation.healthy and situation.has_room(node, partition) for node in others)
 
 
 def _returned(situation: Situation, partition: Partition, leader: LeaderSeen) -> list[int] | None:

@@ -43,6 +43,8 @@ class Judge:
         self._impaired_after_s = impaired_after_s
         self._outlier_since: float | None = None
         self._sick_at = self._returned_at = NEVER
+        self._disk_busy_s = 0.0  # at the last examination
+        self._examined_at = NEVER
         self._is_sick = False
         self._probation_s = PROBATION_MIN_S
 
@@ -63,16 +65,25 @@ class Judge:
             self._outlier_since = None
         elif self._outlier_since is None:
             self._outlier_since = now
-        self.hung_s = found.disk_busy_s if found.disk_busy_s >= HUNG_AFTER_S else 0.0
+        self.hung_s = self._hung_s(found, now)
+        self._disk_busy_s, self._examined_at = found.disk_busy_s, now
         self._is_sick = False
         if self.hung_s:
-            self._impair(Impairment.HUNG_DISK, f"its disk has not answered for {self.hung_s:,.0f} s", now)
-        elif self.reason in SLOWNESS and self._must_yield(peers, now):
+            self._impair(Impairment.HUNG_DISK, f"its disk has hung for {self.hung_s:,.0f} s", now)
+        elif self.reason is not None and self._must_yield(peers, now):
             self._return(now)
         elif slowness is not None and self._is_confirmed(peers, now):
             self._impair(slowness, describe(slowness, found.measured, peers), now)
         elif self.reason is not None and slowness is None and now - self._sick_at >= self._probation_s:
             self._return(now)
+
+    def _hung_s(self, found: Examination, now: float) -> float:
+        """Return for how long the disk has hung. That ends with a timely answer, and not with a late one."""
+        if self.hung_s and max(found.disk_busy_s, found.measured.disk_s) >= HUNG_AFTER_S:
+            return self.hung_s + now - self._examined_at
+        # A process that was suspended in the middle of a flush sees a long wait only once.
+        was_waiting = self._disk_busy_s >= HUNG_AFTER_S / 2
+        return found.disk_busy_s if was_waiting and found.disk_busy_s >= HUNG_AFTER_S else 0.0
 
     def _slowness(self, found: Examination, peers: Sequence[PeerState]) -> Impairment | None:
         """Return the first kind of slowness in which the node is an outlier now."""
@@ -97,7 +108,7 @@ class Judge:
 
     def _must_yield(self, peers: Sequence[PeerState], now: float) -> bool:
         """Return whether another zone was impaired at the same time, or is sick while this one is only on probation."""
-        if any(peer.impairment in SLOWNESS and peer.zone < self._zone for peer in peers):
+        if self.reason in SLOWNESS and any(peer.impairment in SLOWNESS and peer.zone < self._zone for peer in peers):
             return True
         is_well = self._outlier_since is None and now - self._sick_at >= self._impaired_after_s
         return is_well and any(peer.outlier_s >= self._impaired_after_s for peer in peers)

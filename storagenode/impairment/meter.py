@@ -30,6 +30,7 @@ class Meter:
         self.slowest_round_trip_s = 0.0
         self.has_flushed = False
         """Whether a flush has ended between the last two readings."""
+        self._is_ephemeral = parts.settings.ephemeral  # it neither syncs nor probes
         self._flusher = parts.flusher
         self._peers = parts.peers
         self._cpu_seconds = cpu_seconds
@@ -45,12 +46,10 @@ class Meter:
             beats.round_trip_s for beats in self._peers.leads.values() if now - beats.last_answer_at < ANSWER_AGE_MAX_S
         ]
         self.slowest_round_trip_s = max(round_trips, default=0.0)
-        busy_s = self._flusher.busy_for()
-        disk_s = max(self._finished_flush_s(), self._flusher.hanging_for())
+        disk_s = 0.0 if self._is_ephemeral else max(self._finished_flush_s(), self._flusher.hanging_for())
         measured = Signs(late_share, disk_s, min(round_trips, default=0.0))
         unexplained = measured.without_own_work(cpu_share, self._timer_interval_s)
-        # A process that was suspended in the middle of a flush has not waited for its disk.
-        return Examination(measured, unexplained, busy_s - self._peers.lateness.stalled(now))
+        return Examination(measured, unexplained, self._flusher.busy_for())
 
     def _loop_shares(self, now: float) -> tuple[float, float]:
         """Return the shares of the recent time by which timers ran late, and in which the process computed."""

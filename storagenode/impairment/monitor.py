@@ -71,8 +71,12 @@ class ImpairmentMonitor:
             if self._vitals.report.reason or space.short or self._judge.reason:
                 self._publish(now)
             for_space = space.short and now - space.short_since >= grace_s
-            is_moving = (for_space or self._judge.reason is not None) and self._evacuation.step(for_space=for_space)
+            is_moving = (for_space or self._is_sick()) and self._evacuation.step(for_space=for_space)
             await asyncio.sleep(HAND_OVER_INTERVAL_S if is_moving else CHECK_INTERVAL_S)
+
+    def _is_sick(self) -> bool:
+        """Return whether leaders should leave. Peers that get no vitals would hand them back during a probation."""
+        return self._judge.reason is not None and (self._vitals.own is not None or bool(self._judge.hung_s))
 
     def _examine(self, now: float) -> None:
         """Take new measurements, judge them, and decide whether the peers need to hear of them."""

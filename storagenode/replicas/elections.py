@@ -46,7 +46,7 @@ STOP_PROGRESS_TIMEOUT_S, STOP_TIMEOUT_S = 2.0, 5.0
 """How long a clean stop waits for the next replica to take over, and for all of them."""
 STOP_POLL_INTERVAL_S = 0.02
 HUNG_DISK_RATIO = 5
-"""Leaders leave a hanging disk only if some peer's is so many times faster."""
+"""A peer's disk is about as slow as a hanging one unless it is so many times faster."""
 
 
 class ElectionTimers:
@@ -128,12 +128,16 @@ class ElectionTimers:
                     work()
 
     def disk_hangs(self) -> bool:
-        """Return whether the log's flush takes so long that other nodes should lead: their disks are faster."""
-        peers, flush_s = self._peers, self._flusher.hanging_for()
-        if flush_s <= self._timing.flush_hang + peers.lateness.stalled(self._clock.boottime()):
+        """Return whether the log's records wait so long that other nodes should lead.
+
+        They should not if the disks of two peers, or of the only one that answers, are about as slow.
+        """
+        peers, waited_s, now = self._peers, self._flusher.hanging_for(), self._clock.boottime()
+        if waited_s <= self._timing.flush_hang + peers.lateness.stalled(now) or self._flusher.only_probes:
             return False
-        as_slow = [node for node in peers.leads if peers.vitals.disk_s(node) * HUNG_DISK_RATIO > flush_s]
-        return len(as_slow) < max(1, len(peers.leads))
+        answering = [node for node in peers.leads if now - peers.last_heard(node) < self._timing.election_max]
+        as_slow = [node for node in answering if peers.vitals.disk_s(node) * HUNG_DISK_RATIO > waited_s]
+        return not as_slow or len(as_slow) < min(2, len(answering))
 
     def _check_leaders(self) -> None:
         """Step down without a quorum, hand over if the disk hangs, and move a few leaders to their preferred nodes."""

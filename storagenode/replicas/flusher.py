@@ -116,6 +116,11 @@ class Flusher:
         started_at = self._probe_started_at if self._started_at is None else self._started_at
         return 0.0 if started_at is None or self.full else self._clock.boottime() - started_at
 
+    @property
+    def only_probes(self) -> bool:
+        """Whether a probe runs, and no record waits behind it."""
+        return self._probe_started_at is not None and not self._log.pending()
+
     def busy_for(self) -> float:
         """Return `hanging_for`, or the seconds of the current trim or refill, which take longer on any disk."""
         started_at = self._upkeep_started_at

@@ -47,7 +47,7 @@ class Ward:
         return {each.name: each.node.impairment.reason for each in running if each.node.impairment.reason}
 
     def elections(self):
-        return sum(member.node.elections_won for member in self.cluster.nodes)
+        return sum(member.node.elections_won for member in self.cluster.nodes if member.node)
 
     async def status(self, asking="operator"):
         """Return the status as the machine of this name sees it."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import AsyncExitStack
 
 import pytest
 
@@ -103,3 +104,15 @@ def test_the_status_names_the_links_of_a_node_that_its_peers_do_not_reach():
             assert {(each.target, each.relay) for each in (await ward.status()).broken_links} == {(node.name, None)}
 
     run(story)
+
+
+@pytest.mark.extended
+def test_a_router_that_is_cut_from_a_whole_zone_finds_a_relay_in_another():
+    async def story(ward):
+        async with AsyncExitStack() as faults:
+            for node in ward.cluster.nodes[:6]:
+                await faults.enter_async_context(cut_from_a_router(ward.cluster, node))
+            await ward.write_for(6)
+            assert relayed_streams(ward)
+
+    run(story, zones=(6, 1, 1))

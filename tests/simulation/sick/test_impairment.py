@@ -32,7 +32,7 @@ def test_a_sick_node_is_named_gives_up_leading_and_returns(row):
         async with SICKNESSES[row](cluster, sick):
             await ward.write_for(12)
             assert [(each.node, each.reason) for each in (await ward.status()).impaired] == [(sick.name, REASONS[row])]
-            assert bool(waiting_for(sick.node).count("not answered")) == (row == "disk hangs")
+            assert bool(waiting_for(sick.node).count("has hung")) == (row == "disk hangs")
             await make_table(ward.writer, definition("later"))
             elections = ward.elections()
             await ward.write_for(8)
@@ -63,8 +63,8 @@ def test_leaders_leave_a_sick_node_without_auto_admin():
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seconds", [0.2, 1.5])
-def test_three_equally_slow_disks_move_nothing(seconds):
+@pytest.mark.parametrize(("seconds", "zones"), [(0.2, (1, 1, 1)), (1.5, (1, 1, 1)), (1.5, (2, 1, 1))])
+def test_equally_slow_disks_move_nothing(seconds, zones):
     async def story(ward):
         await asyncio.sleep(20)  # the leaders reach their places
         elections = ward.elections()
@@ -72,7 +72,21 @@ def test_three_equally_slow_disks_move_nothing(seconds):
             for node in ward.cluster.nodes:
                 await faults.enter_async_context(slow_disk(seconds, ward.cluster, node))
             await ward.write_for(30)
-        assert [node.node.monitor.times_impaired for node in ward.cluster.nodes] == [0, 0, 0]
+        assert not any(node.node.monitor.times_impaired for node in ward.cluster.nodes)
+        assert ward.elections() == elections
+
+    run(story, zones=zones)
+
+
+@pytest.mark.extended
+def test_two_equally_slow_disks_beside_a_dead_node_move_nothing():
+    async def story(ward):
+        dead, first, second = ward.cluster.nodes
+        await dead.crash()
+        await ward.write_for(20, pause_s=2)
+        elections = ward.elections()
+        async with slow_disk(1.5, ward.cluster, first), slow_disk(1.5, ward.cluster, second):
+            await ward.write_for(20)
         assert ward.elections() == elections
 
     run(story)
@@ -151,11 +165,11 @@ def has_three_current_stores(ward):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("zones", [(2, 1, 1), (3, 1, 1)])
-def test_a_hung_node_is_replaced_after_replace_after(zones):
+@pytest.mark.parametrize(("zones", "sync_s"), [((2, 1, 1), math.inf), ((3, 1, 1), math.inf), ((3, 1, 1), 15.0)])
+def test_a_hung_node_is_replaced_after_replace_after(zones, sync_s):
     async def story(ward):
         hung = busiest(ward.cluster.nodes[: zones[0]])
-        async with slow_disk(math.inf, ward.cluster, hung):
+        async with slow_disk(sync_s, ward.cluster, hung):
             await ward.write_for(18, pause_s=1)
             assert not has_three_current_stores(ward)
             assert "degraded" in {each.state for each in (await ward.status()).partitions}

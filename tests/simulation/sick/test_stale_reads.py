@@ -99,3 +99,23 @@ def test_the_followers_of_an_idle_partition_stay_current():
             assert now - hosted.freshness.level_at(hosted.replica, now) < 0.5
 
     run(story, partitions=1)
+
+
+@pytest.mark.extended
+def test_the_last_resort_ends_as_soon_as_a_current_replica_is_found():
+    async def story(ward):
+        cluster, stale = ward.cluster, busiest(ward.cluster.nodes)
+        lost = {(cluster.routers[1].name, node.name) for node in cluster.nodes if node is not stale}
+        async with cut_from_peers(cluster, stale):
+            await ward.write_for(6)
+            cluster.network.weather.refused |= lost
+            assert await ward.count() < ward.written
+            cluster.network.weather.refused -= lost
+            counts = []
+            for _ in range(20):
+                counts.append(await ward.count())
+                await asyncio.sleep(0.1)
+            assert counts == sorted(counts)
+            assert counts[-1] == ward.written
+
+    run(story, partitions=1)

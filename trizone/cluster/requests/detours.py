@@ -26,8 +26,6 @@ PROBE_TIMEOUT_S: Final = 0.7
 """A search takes two probes of the direct link. With the silence before them, a relay serves within 2 s."""
 RECHECK_INTERVAL_S: Final = 1.0
 """Between two searches for one node, and between probes of a link that is being relayed."""
-RELAYS_TRIED_MAX: Final = 3
-"""In one search. The next one goes on with other nodes."""
 
 _log = logging.getLogger(__name__)
 
@@ -79,7 +77,7 @@ class Detours:
 
     async def _search(self, target: NodePlace) -> None:
         """Adopt the first relay that reaches the target."""
-        for relay in self._candidates(target)[:RELAYS_TRIED_MAX]:
+        for relay in self._candidates(target):
             if not await self._answers(target, relay):
                 self._failed_relays.append(relay.id)
                 continue
@@ -90,12 +88,16 @@ class Detours:
             return
 
     def _candidates(self, target: NodePlace) -> list[NodePlace]:
-        """Return the other nodes: those that answer and have not failed first, and among them the target's zone."""
+        """Return one node of each zone, as a whole zone may be out of reach. Those that have not failed come first."""
         failures = {node: number for number, node in enumerate(self._failed_relays)}
         others = [place for place in self._topology().nodes.values() if place.id != target.id]
-        return sorted(
-            others, key=lambda it: (it.id in self._searching, failures.get(it.id, -1), it.zone != target.zone)
+        others.sort(
+            key=lambda place: (place.id in self._searching, failures.get(place.id, -1), place.zone == target.zone)
         )
+        by_zone: dict[str, NodePlace] = {}
+        for place in others:
+            by_zone.setdefault(place.zone, place)
+        return list(by_zone.values())
 
     async def _answers(self, target: NodePlace, relay: NodePlace | None) -> bool:
         with suppress(TransportError, OSError):  # a TimeoutError is an OSError

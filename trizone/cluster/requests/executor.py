@@ -42,7 +42,7 @@ from trizone.cluster.requests.routing import (
     after_break,
     after_refusal,
 )
-from trizone.cluster.requests.stale_replicas import accepting_stale
+from trizone.cluster.requests.stale_replicas import with_staleness
 from trizone.cluster.requests.trails import NOTED_CALL_S, AttemptOutcome, CallTrails, refusal_outcome
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
@@ -233,9 +233,9 @@ class Executor:
         """Queue the request on the lane to `node`, or route it if `node` is 0."""
         partition = request.partition
         if request.call.any_replica:  # it carries no epoch, because a lagging replica may answer
-            if self._routes.last_resorts:
+            if self._routes.last_resorts or request.attempts:
                 node, may_be_stale = self._routes.with_last_resort(partition, node, request, now)
-                request.call = accepting_stale(request.call) if may_be_stale else request.call
+                request.call = with_staleness(request.call, may_be_stale=may_be_stale)
             node = node or self._routes.any_node(partition, self._lanes, now)
             if (partition.leaving or partition.dropping) and not request.pauses:  # after a backoff, any copy will do
                 node = self._routes.staying_node(partition, node, request.node, now)
@@ -323,6 +323,8 @@ class Executor:
                 if request.hops or request.pauses:
                     self.retries.refill(request.partition.id)
             if result == "failure" or request.attempts or request.started_at < slow_before:
+                if request.search is not None:  # it has found a current replica
+                    self._routes.last_resorts.pop(request.partition.id, None)
                 self.trails.call_answered(request, reply, self._clock.boottime())
                 # Any kind of call can meet damage, and a caller that expects no failure would see an empty result.
                 self._finish(request, corrupt() if result == "failure" and is_corruption(reply.failure) else reply)

@@ -55,10 +55,13 @@ class LastResort:
         return cls(node, now + SEARCH_INTERVAL_S, now + REMEMBERED_S)
 
 
-def accepting_stale(call: Call) -> Call:
-    """Return a copy of the read that a stale replica answers. The caller may use the original for another partition."""
-    if not isinstance(call.operation, storage_pb2.Get | storage_pb2.Query):
+def with_staleness(call: Call, *, may_be_stale: bool) -> Call:
+    """Return the read with this flag. That may take a copy, as the caller may use the original for other partitions."""
+    if (
+        not isinstance(call.operation, storage_pb2.Get | storage_pb2.Query)
+        or call.operation.may_be_stale == may_be_stale
+    ):
         return call
     operation = type(call.operation).FromString(call.operation.SerializeToString())
-    operation.may_be_stale = True
+    operation.may_be_stale = may_be_stale
     return msgspec.structs.replace(call, operation=operation)

@@ -76,6 +76,13 @@ def test_a_move_is_cancelled_when_its_target_hangs():
     assert scene.members_steps(LOST) == [ChangeLeaving(1, (scene.partition().replica_on(step.node).replica,))]
 
 
+def test_a_move_waits_for_a_hung_target_that_has_no_alternative():
+    scene, step = drained(2)
+    scene.perform(step)
+    impair(scene, step.node, hung_s=10)
+    assert scene.members_steps(LOST) == []
+
+
 def test_a_hung_node_degrades_its_partitions_and_is_replaced_after_replace_after():
     scene = running(2)
     hung = scene.partition().replicas[1]

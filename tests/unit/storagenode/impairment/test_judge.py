@@ -86,10 +86,21 @@ def test_without_a_time_only_a_hung_disk_impairs():
 
 def test_a_disk_that_answers_again_no_longer_counts_as_hung_during_its_probation():
     patient = Patient()
-    patient.shows(SLOW_DISK, 1, disk_busy_s=50)
+    patient.shows(SLOW_DISK, 1, disk_busy_s=50)  # the first examination alone could follow a suspension
     assert (patient.judge.hung_s, patient.judge.probation_left_s(patient.now)) == (50, 0)
     assert patient.shows(WELL, 2) is Impairment.HUNG_DISK
     assert (patient.judge.hung_s, patient.judge.probation_left_s(patient.now)) == (0, 8)
+
+
+def test_a_process_that_wakes_in_the_middle_of_a_flush_has_no_hung_disk():
+    assert Patient().shows(WELL._replace(disk_s=50), 0.5, disk_busy_s=50) is None
+
+
+def test_a_disk_stays_hung_while_its_answers_come_late():
+    patient = Patient()
+    patient.shows(WELL._replace(disk_s=15), 1, disk_busy_s=15)
+    patient.shows(WELL._replace(disk_s=15), 5, disk_busy_s=1)
+    assert patient.judge.hung_s == 20
 
 
 def test_each_relapse_doubles_the_probation_until_half_an_hour_has_passed():
@@ -133,8 +144,9 @@ def test_of_two_zones_that_were_impaired_together_the_first_stays(zone, reason):
     assert patient.shows(SLOW_DISK, 5, with_sick(zone, impairment="slow-process")) is reason
 
 
-def test_a_probation_ends_early_for_a_zone_that_is_sick_now():
+@pytest.mark.parametrize("disk_busy_s", [0, 20], ids=["slow", "hung"])
+def test_a_probation_ends_early_for_a_zone_that_is_sick_now(disk_busy_s):
     patient = Patient()
-    patient.shows(SLOW_DISK, 4)
-    assert patient.shows(WELL, 4, with_sick("c", outlier_s=1.0)) is Impairment.SLOW_DISK
+    patient.shows(SLOW_DISK, 4, disk_busy_s=disk_busy_s)
+    assert patient.shows(WELL, 4, with_sick("c", outlier_s=1.0)) is not None
     assert patient.shows(WELL, 0.5, with_sick("c", outlier_s=3.0)) is None
