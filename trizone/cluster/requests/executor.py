@@ -170,9 +170,10 @@ class Executor:
             self._start_timer()
         if self.clients:
             request.deadline = self.clients.of(call, request.deadline)
-        if request.deadline <= now:
-            self._fail(request, out_of_time(request))
-        elif partition is _NO_PARTITION:
+            if request.deadline <= now:
+                self._fail(request, out_of_time(request))
+                return
+        if partition is _NO_PARTITION:
             self._without_partition(request)
         else:
             self._send(request, 0, now)
