@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from msgspec.structs import replace
 
 from trizone.cluster.monitoring import request_feed, usage_feed
-from trizone.cluster.monitoring.audit import Change
+from trizone.cluster.monitoring.audit import AdminChange
 from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.requests.executor import CallRunner
 from trizone.cluster.requests.trails import CallTrail, CallTrails
@@ -177,7 +177,7 @@ class RequestHandler:
     def _known_caller(self) -> Principal | None:
         return getattr(self, "caller", None)
 
-    def _change(self) -> Change:
+    def _change(self) -> AdminChange:
         """Describe the request, even if it was refused before its body was decoded."""
         body = self.body
         if body is _NO_BODY and len(self._received.body) <= READ_BYTES_MAX:

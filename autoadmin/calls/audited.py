@@ -12,30 +12,24 @@ from typing import Any, Final, NamedTuple
 
 from trizone.cluster.catalog.splits import SPLIT_METHOD, shown_name
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.monitoring.audit import (
-    OK,
-    UNKNOWN,
-    AuditLog,
-    AuditRecord,
-    CallingOperator,
-    Change,
-    calling_operator,
-)
-from trizone.cluster.net.transport import UnaryHandler
+from trizone.cluster.monitoring.audit import OK, UNKNOWN, AdminChange, AuditLog, AuditRecord
+from trizone.cluster.net.transport import CallingOperator, UnaryHandler, calling_operator
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import admin_pb2, storage_pb2
 from trizone.dynamo.access.user import User, decode_user
 
 
-def _table_change(operation: str, request: admin_pb2.TableRequest, _topology: Topology) -> Change:
-    return Change(operation, request.name)
+def _table_change(operation: str, request: admin_pb2.TableRequest, _topology: Topology) -> AdminChange:
+    return AdminChange(operation, request.name)
 
 
-def _user_change(request: admin_pb2.UserRequest, topology: Topology) -> Change:
+def _user_change(request: admin_pb2.UserRequest, topology: Topology) -> AdminChange:
     new = decode_user(request.definition)
     known = topology.users.get(new.id)
     old = known.user if known and request.user_version else User(new.name, 0.0)
-    return Change("UpdateUser" if request.user_version else "CreateUser", new.name, ",".join(_differences(old, new)))
+    return AdminChange(
+        "UpdateUser" if request.user_version else "CreateUser", new.name, ",".join(_differences(old, new))
+    )
 
 
 def _differences(old: User, new: User) -> Iterator[str]:
@@ -52,24 +46,28 @@ def _differences(old: User, new: User) -> Iterator[str]:
     yield from (f"policy:{name}:deleted" for name in old.policies if name not in new.policies)
 
 
-def _record_change(request: admin_pb2.RecordRequest, _topology: Topology) -> Change | None:
-    return Change("PutRecord" if request.record.body else "DeleteRecord", request.record.key) if request.write else None
+def _record_change(request: admin_pb2.RecordRequest, _topology: Topology) -> AdminChange | None:
+    return (
+        AdminChange("PutRecord" if request.record.body else "DeleteRecord", request.record.key)
+        if request.write
+        else None
+    )
 
 
-def _row_change(request: admin_pb2.RowsRequest, topology: Topology) -> Change | None:
+def _row_change(request: admin_pb2.RowsRequest, topology: Topology) -> AdminChange | None:
     relayed = storage_pb2.Request.FromString(request.request)
     table = topology.table(relayed.table)
-    return None if relayed.HasField("query") else Change("RestoreRow", table.internal if table else "")
+    return None if relayed.HasField("query") else AdminChange("RestoreRow", table.internal if table else "")
 
 
-def _split(request: admin_pb2.SplitRequest, topology: Topology) -> Change:
+def _split(request: admin_pb2.SplitRequest, topology: Topology) -> AdminChange:
     table = topology.table(request.table)
-    return Change("SplitPartition", shown_name(topology, table) if table else "", f"job:{request.job}")
+    return AdminChange("SplitPartition", shown_name(topology, table) if table else "", f"job:{request.job}")
 
 
-def _node_change(request: admin_pb2.NodeRequest, _topology: Topology) -> Change | None:
+def _node_change(request: admin_pb2.NodeRequest, _topology: Topology) -> AdminChange | None:
     detail = f"change:{request.Change.Name(request.change).lower()}"
-    return Change("ManageNodes", request.node, detail) if request.change else None
+    return AdminChange("ManageNodes", request.node, detail) if request.change else None
 
 
 class AuditedMethod(NamedTuple):
@@ -77,7 +75,7 @@ class AuditedMethod(NamedTuple):
 
     request: Any
     reply: Any
-    change_of: Callable[[Any, Topology], Change | None]
+    change_of: Callable[[Any, Topology], AdminChange | None]
 
 
 def _of_table(operation: str) -> AuditedMethod:
@@ -91,7 +89,7 @@ AUDITED: Final[Mapping[str, AuditedMethod]] = {
     "Admin/DropTombstones": _of_table("DropTombstones"),
     "Admin/PutUser": AuditedMethod(admin_pb2.UserRequest, admin_pb2.UserReply, _user_change),
     "Admin/DeleteUser": AuditedMethod(
-        admin_pb2.UserRequest, admin_pb2.UserReply, lambda request, _: Change("DeleteUser", request.name)
+        admin_pb2.UserRequest, admin_pb2.UserReply, lambda request, _: AdminChange("DeleteUser", request.name)
     ),
     "Admin/ChangeRecord": AuditedMethod(admin_pb2.RecordRequest, admin_pb2.RecordReply, _record_change),
     "Admin/Rows": AuditedMethod(admin_pb2.RowsRequest, admin_pb2.RowsReply, _row_change),
@@ -125,7 +123,7 @@ class OperatorAudit:
         try:
             change = audited.change_of(audited.request.FromString(message), self._topology())
         except Exception:  # the handler decides what becomes of a malformed request
-            change = Change(method)
+            change = AdminChange(method)
         if change is None:
             return await handler(message)
         outcome = UNKNOWN
@@ -136,7 +134,7 @@ class OperatorAudit:
         finally:
             self._add(change, operator, outcome)
 
-    def _add(self, change: Change, operator: CallingOperator, outcome: str) -> None:
+    def _add(self, change: AdminChange, operator: CallingOperator, outcome: str) -> None:
         self._calls += 1
         record = AuditRecord(
             time=(wall := self._clock.wall()),

@@ -12,7 +12,7 @@ from typing import Any, Final
 import orjson
 
 from trizone.cluster.faults.model import CHECK_PATH, LEASES_PATH
-from trizone.cluster.monitoring.audit import Change
+from trizone.cluster.monitoring.audit import AdminChange
 from trizone.cluster.monitoring.log_lines import WORD_LENGTH_MAX
 from trizone.router.http.messages import HttpRequest
 
@@ -29,24 +29,24 @@ _FAULT_TARGETS: Final = ("node", "zone", "table", "process")
 _COMMAND_OPTIONS: Final = ("change", "mode", "switch", "unsafe", "partition")  # not `at`, which is an item's key
 
 
-def api_change(operation: str, body: Mapping[str, Any]) -> Change:
+def api_change(operation: str, body: Mapping[str, Any]) -> AdminChange:
     """Describe an operation by the resources that it names, and by the names of its other members."""
     created = body.get("TableCreationParameters")  # of an import
     resources = [*_texts(created if isinstance(created, dict) else {}, ("TableName",)), *_texts(body, RESOURCE_MEMBERS)]
     others = (name[:WORD_LENGTH_MAX] for name in body if name not in RESOURCE_MEMBERS)
-    return Change(operation, ",".join(resources), ",".join(others))
+    return AdminChange(operation, ",".join(resources), ",".join(others))
 
 
-def route_change(request: HttpRequest) -> Change | None:
+def route_change(request: HttpRequest) -> AdminChange | None:
     """Describe a request to an admin route by its method and path. A GET changes nothing."""
-    return None if request.method == b"GET" else Change(request.method.decode(), request.target.decode("latin-1"))
+    return None if request.method == b"GET" else AdminChange(request.method.decode(), request.target.decode("latin-1"))
 
 
 def no_change(_request: HttpRequest) -> None:
     """Stand for `route_change` on a route that carries an application's work, and administers nothing."""
 
 
-def command_change(name: str, request: HttpRequest) -> Change | None:
+def command_change(name: str, request: HttpRequest) -> AdminChange | None:
     """Describe an operator's command, unless it only reads."""
     body = _members(request)
     is_listing = (name == "Throttling" and body.get("mode") is None) or (
@@ -55,19 +55,19 @@ def command_change(name: str, request: HttpRequest) -> Change | None:
     if is_listing or name == "ReadJob" or (name == "DetachTable" and not body.get("unsafe")):
         return None
     options = (f"{option}:{body[option]}" for option in _COMMAND_OPTIONS if isinstance(body.get(option), str | int))
-    return Change(name, ",".join(_texts(body, ("table", "node"))), ",".join(options))
+    return AdminChange(name, ",".join(_texts(body, ("table", "node"))), ",".join(options))
 
 
-def fault_change(request: HttpRequest) -> Change | None:
+def fault_change(request: HttpRequest) -> AdminChange | None:
     """Describe a request that sets or clears faults, but not one that lists or checks them, or renews a lease."""
     target = request.target.decode("latin-1")
     is_renewal = target.startswith(LEASES_PATH) and not target.endswith("/faults")
     if request.method == b"GET" or target == CHECK_PATH or is_renewal:
         return None
     if request.method == b"DELETE":
-        return Change("ClearFaults", target)
+        return AdminChange("ClearFaults", target)
     body = _members(request)
-    return Change("AddFault", ",".join(_texts(body, _FAULT_TARGETS)), ",".join(_texts(body, ("kind",))))
+    return AdminChange("AddFault", ",".join(_texts(body, _FAULT_TARGETS)), ",".join(_texts(body, ("kind",))))
 
 
 def _members(request: HttpRequest) -> Mapping[str, Any]:

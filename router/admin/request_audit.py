@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from trizone.cluster.monitoring.audit import OK, AuditLog, AuditRecord, Change
+from trizone.cluster.monitoring.audit import OK, AdminChange, AuditLog, AuditRecord
 from trizone.cluster.runtime.clock import Clock
 from trizone.router.http.messages import HttpRequest
 
@@ -26,7 +26,7 @@ class RequestAudit:
 
     def add(
         self,
-        change: Callable[[], Change],
+        change: Callable[[], AdminChange],
         received: HttpRequest,
         caller: Principal | None,
         status: int,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from trizone.cluster.monitoring.audit import Change
+from trizone.cluster.monitoring.audit import AdminChange
 from trizone.dynamo.errors import ApiError
 from trizone.router.admin.changes import route_change
 from trizone.router.http.messages import HttpRequest
@@ -24,7 +24,7 @@ class AdminRoute(NamedTuple):
     methods: tuple[bytes, ...] = (b"GET",)
     action: str = ""
     body_max: int = 64 << 10
-    change_of: Callable[[HttpRequest], Change | None] = route_change
+    change_of: Callable[[HttpRequest], AdminChange | None] = route_change
 
     def matches(self, request: HttpRequest) -> bool:
         """Whether the request is for this route."""

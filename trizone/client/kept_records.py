@@ -75,10 +75,10 @@ def collect(
     Raises ClientError if none answers, or the credentials are refused.
     """
     with ThreadPoolExecutor(THREADS, "trizone-collect") as pool:
-        return _Search(pool, path, kind, query).run(routers)
+        return _RouterSearch(pool, path, kind, query).run(routers)
 
 
-class _Search(Generic[_Record]):
+class _RouterSearch(Generic[_Record]):
     """The state of one `collect`."""
 
     def __init__(self, pool: ThreadPoolExecutor, path: str, kind: type[KeptPage[_Record]], query: KeptQuery) -> None:

@@ -17,7 +17,7 @@ import msgspec
 
 from trizone.client.server_routes import CLOCK_PATH, RESET_PATH, AdvanceRequest, ClockReply, ResetRequest
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
-from trizone.cluster.monitoring.audit import Change
+from trizone.cluster.monitoring.audit import AdminChange
 from trizone.cluster.net.listener import Listener
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.tasks import Tasks
@@ -136,7 +136,7 @@ class Front:
         answer = error_response(result) if isinstance(result, ApiError) else HttpResponse(200, result, "0")
         if request.target.startswith(_ROUTES):
             request.request_id = answer.request_id = f"server-{next(self._numbers)}"
-            change = Change("AdvanceClock" if request.target.startswith(CLOCK_PATH.encode()) else "Reset")
+            change = AdminChange("AdvanceClock" if request.target.startswith(CLOCK_PATH.encode()) else "Reset")
             error = result.type if isinstance(result, ApiError) else ""
             self._audit.add(lambda: change, request, None, answer.status, error)
         respond(answer)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable
-from contextvars import ContextVar
 from typing import Final, NamedTuple
 
 import msgspec
@@ -24,23 +23,12 @@ REFUSALS_BURST: Final = 200
 _log = logging.getLogger(AUDIT_LOGGER)
 
 
-class Change(NamedTuple):
+class AdminChange(NamedTuple):
     """What a request asks for. `detail` says more about it, but never holds a secret or a part of an item."""
 
     operation: str
     resource: str = ""
     detail: str = ""
-
-
-class CallingOperator(NamedTuple):
-    """Who has called a process directly. `login` is what a command says of itself, and "" for other callers."""
-
-    login: str = ""
-    address: str = ""
-
-
-calling_operator: ContextVar[CallingOperator | None] = ContextVar("calling_operator", default=None)
-"""Set by the transport while it serves a call to auto-admin."""
 
 
 class AuditRecord(msgspec.Struct, frozen=True, kw_only=True):

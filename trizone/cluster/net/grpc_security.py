@@ -20,7 +20,7 @@ if version("grpcio").startswith(("1.80.", "1.81.", "1.82.")):
 import grpc
 from grpc import aio
 
-from trizone.cluster.monitoring.audit import CallingOperator
+from trizone.cluster.net.transport import CallingOperator
 from trizone.cluster.security.access import PROOF_KEY, REGIONS, may_call, proof, proves, roles_named, server_name
 from trizone.cluster.settings import ReplicatorSettings, Settings
 

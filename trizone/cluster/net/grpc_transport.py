@@ -25,7 +25,6 @@ from trizone.cluster.net.grpc_security import (
 import grpc
 from grpc import aio
 
-from trizone.cluster.monitoring.audit import calling_operator
 from trizone.cluster.net.handler_tasks import HandlerTasks, guarded
 from trizone.cluster.net.listener import bind_failure
 from trizone.cluster.net.local_streams import LocalServer, LocalStream, connect
@@ -36,6 +35,7 @@ from trizone.cluster.net.transport import (
     StreamHandler,
     TransportError,
     UnaryHandler,
+    calling_operator,
 )
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.system.sockets import has_abstract_sockets

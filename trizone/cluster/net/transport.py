@@ -7,8 +7,9 @@ has its own. An address is "host:port". A method is "Service/Method".
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Protocol, TypeAlias
+from typing import NamedTuple, Protocol, TypeAlias
 
 
 class TransportError(Exception):
@@ -17,6 +18,17 @@ class TransportError(Exception):
 
 class CutOffError(TransportError):
     """An injected fault stopped the call. A handler may raise it to fail the call without a log entry."""
+
+
+class CallingOperator(NamedTuple):
+    """Who has called a process directly. `login` is what a command says of itself, and "" for other callers."""
+
+    login: str = ""
+    address: str = ""
+
+
+calling_operator: ContextVar[CallingOperator | None] = ContextVar("calling_operator", default=None)
+"""Set by the transport while it serves a call to auto-admin."""
 
 
 class Stream(Protocol):
