@@ -27,7 +27,7 @@ import uvloop
 
 from bench.harness.flood import Flooded, drained_rate, flood, probe
 from bench.harness.overload_kinds import FILLING, KINDS, load_tables, other_get, requests_of
-from bench.harness.server import exiting_on_sigterm, started_cluster
+from bench.harness.server import exiting_on_sigterm, impairments, started_cluster
 from bench.pairs import checked_out
 
 LEVEL_MIN = 0.8
@@ -54,6 +54,8 @@ class Step(NamedTuple):
     after: float
     megabytes: float
     elections: int
+    is_impaired: bool = False
+    """Whether a node has been impaired so far."""
 
 
 class Cluster:
@@ -74,7 +76,7 @@ class Cluster:
 
         flooded = uvloop.run(flood(self._endpoint, requests, other, connections, seconds, watch))
         after = uvloop.run(probe(self._endpoint, requests, other, RECOVERY_S))
-        return Step(flooded, before, after, peak[0], self._elections() - elections)
+        return Step(flooded, before, after, peak[0], self._elections() - elections, bool(impairments(self._data)))
 
     def rate(self, kind: str, connections: int) -> float:
         """Successful requests a second in one turn, after which all are answered."""
@@ -110,6 +112,7 @@ def misses(steps: Sequence[Step]) -> list[str]:
         "other table": any(step.flooded.other_p99 >= OTHER_P99_MAX_S for step in steps),
         "memory": any(step.megabytes > MEGABYTES_MAX for step in steps),
         "election": any(step.elections for step in steps),
+        "impaired node": any(step.is_impaired for step in steps),
         "recovery": any(not step.after <= 3 * step.before + NORMAL_MARGIN_S < inf for step in steps),
     }
     return [target for target, missed in failed.items() if missed]
@@ -146,6 +149,7 @@ def _combined(rounds: Sequence[Step]) -> Step:
         slowest.after,
         max(step.megabytes for step in rounds),
         sum(step.elections for step in rounds),
+        any(step.is_impaired for step in rounds),
     )
 
 
@@ -158,7 +162,7 @@ def _measure(kind: str, options: argparse.Namespace) -> bool:
                 rounds[connections].append(cluster.step(kind, connections, options.seconds))
     steps = [_combined(rounds[connections]) for connections in options.connections]
     peak = max(step.flooded.rate for step in steps) or 1
-    for connections, (flooded, before, after, megabytes, elections) in zip(options.connections, steps, strict=True):
+    for connections, (flooded, before, after, megabytes, elections, _) in zip(options.connections, steps, strict=True):
         print(
             f"{kind:18}{connections:6}{flooded.rate:9.1f}{flooded.rate / peak:7.2f}{flooded.refused:8}"
             f"{1000 * flooded.other_p99:8.0f}{megabytes:6.0f}{elections:10}{1000 * before:8.0f}{1000 * after:7.0f}",

@@ -68,6 +68,12 @@ def started_cluster(arguments: Sequence[str], source: Path | None = None) -> Ite
             yield endpoint, pids, data
 
 
+def impairments(data: Path) -> list[str]:
+    """Return the lines in which nodes of this data directory have logged that they became impaired."""
+    logs = (path.read_text(errors="replace") for path in data.glob("logs/*.log"))
+    return [line for log in logs for line in log.splitlines() if " is impaired (" in line]
+
+
 def cpu_seconds(pids: Iterable[int]) -> float:
     """User and system time that these processes have used so far."""
     return sum(cpu_by_process(pids))

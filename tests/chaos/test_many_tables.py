@@ -9,7 +9,7 @@ import pytest
 from bench.elections import GATHERED, Nodes, busy_core, create_tables
 from bench.harness.calls import call
 from bench.harness.requests import key_of
-from bench.harness.server import running_cluster
+from bench.harness.server import impairments, running_cluster
 
 TABLES = 1000
 
@@ -44,3 +44,4 @@ def test_a_thousand_tables_survive_a_stall_a_death_and_a_restart(tmp_path, repor
     with busy_core(), running_cluster(data, GATHERED) as (endpoint, _):
         report.say(f"{TABLES} tables: all led {nodes.recovery():.1f} s after the restarted cluster was ready")
         assert count_up(endpoint, names) == {4}
+    assert impairments(data) == []

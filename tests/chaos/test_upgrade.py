@@ -99,6 +99,7 @@ async def test_no_request_fails_during_an_upgrade_process_by_process(
             await region.reaches("feature_level", SUPPORTED_LEVEL)
         await admin.close()
         assert await faults(region, load) == []
+        assert [name for name in region.names("storagenode") if " is impaired (" in region.log(name)] == []
     report.say(f"upgrade from {commit}, process by process: {len(load.acknowledged)} writes, none failed")
 
 
