@@ -7,7 +7,6 @@ import logging
 import os
 import sys
 import threading
-import time
 from collections.abc import Coroutine
 from contextlib import suppress
 from typing import Any
@@ -27,7 +26,7 @@ from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import EXIT_CANNOT_START, StartError, run_service, settle_garbage
 from trizone.cluster.process_report import METHODS, ProcessReporter
 from trizone.cluster.runtime.clock import SystemClock
-from trizone.cluster.runtime.cpu import CpuMeter
+from trizone.cluster.runtime.cpu import CpuMeter, process_cpu_seconds
 from trizone.cluster.runtime.ephemeral import DurabilityError, claim_folder
 from trizone.cluster.runtime.executor import ThreadExecutor
 from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
@@ -96,7 +95,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         searches,
         threads,
         counts_executor,
-        cpu_seconds=time.process_time,
+        cpu_seconds=process_cpu_seconds,
     )
     node = StorageNode(settings, seams)
     node_faults = NodeFaults(node, sync_delay)

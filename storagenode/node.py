@@ -41,6 +41,7 @@ from trizone.storagenode.feeds.feeds import Feeds
 from trizone.storagenode.health_file import HealthFile
 from trizone.storagenode.identity import DowngradeGuard, start_identity
 from trizone.storagenode.impairment.monitor import ImpairmentMonitor
+from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogContradicted, LogError
@@ -62,7 +63,6 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.replicas.replacing.replacer import Replacer
-from trizone.storagenode.replicas.space_pressure import Pressure
 from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.reports import Reports, ordered_drops
 from trizone.storagenode.roll_call import run_roll_call

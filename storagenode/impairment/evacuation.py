@@ -6,10 +6,10 @@ from functools import partial
 from typing import Final
 
 from trizone.replication.node.pacing import ELECTIONS_AT_ONCE
+from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.membership_steps import CAUGHT_UP_ENTRIES
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.space_pressure import Pressure
 from trizone.storagenode.space.admission import quorum_has_room
 
 LAG_ENTRIES_MAX: Final = 64

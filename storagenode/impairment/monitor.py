@@ -20,8 +20,8 @@ from trizone.storagenode.impairment.evacuation import Evacuation
 from trizone.storagenode.impairment.judge import Examination, Judge
 from trizone.storagenode.impairment.meter import Meter
 from trizone.storagenode.impairment.signs import FLOORS, PeerState, Signs
+from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.space_pressure import Pressure
 
 CHECK_INTERVAL_S: Final = 0.25
 """Between two measurements of the free space."""

@@ -17,8 +17,8 @@ from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.table import Table
 from trizone.replication.effects import NOTHING, Effects
-from trizone.replication.freshness import Freshness
 from trizone.replication.messages import Append, AppendReply, Entry, Message, VoteRequest
+from trizone.replication.node.freshness import Freshness
 from trizone.replication.replica import Replica
 from trizone.storagenode.log.errors import LogContradicted, LogCorrupt, LogTrimmed
 from trizone.storagenode.replicas.apply_queue import ApplyQueue

@@ -13,11 +13,11 @@ from trizone.cluster.failures import failure_of
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import reply_trimmed
+from trizone.storagenode.impairment.space_pressure import Pressure
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
-from trizone.storagenode.replicas.space_pressure import Pressure
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.parts import Defer, responder_for_part
 from trizone.storagenode.space.admission import grows_data

@@ -12,6 +12,11 @@ from trizone.cluster.system.kernel import idle_seconds, runnable_seconds
 WINDOW_S = 2.0
 
 
+def process_cpu_seconds() -> float:
+    """Return the CPU time that all threads of this process have used."""
+    return time.process_time()
+
+
 def cpu_seconds_of(function: Callable[[], object]) -> float:
     """Call the function, and return the CPU time that this thread spent in it."""
     began = time.thread_time()
