@@ -31,7 +31,7 @@ from trizone.router.admin.call_tap import CallTap, described_parts, record_usage
 from trizone.router.admin.changes import READ_BYTES_MAX, api_change
 from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory, attempts_of, timing_of
-from trizone.router.admin.request_records import attempt_of, shortened, tables_of
+from trizone.router.admin.request_records import DESCRIBED_BYTES_MAX, attempt_of, shortened, tables_of
 from trizone.router.api import ApiProtocol, Operation, Planner
 from trizone.router.context import RequestContext
 from trizone.router.http.messages import NO_REPLY, HttpRequest, HttpResponse, Respond, with_reason
@@ -189,6 +189,10 @@ class RequestHandler:
         """Return whether the request names an operation, and its body has passed that operation's shape."""
         return self.context is not self._gateway.base_context
 
+    def _is_large_group(self) -> bool:
+        """Return whether this is a batch or transaction that is too large to describe unless somebody watches."""
+        return self._is_valid() and bool(self.operation.spec.group) and len(self._received.body) > DESCRIBED_BYTES_MAX
+
     def _answer(self, answer: HttpResponse, error: str, message: str = "") -> None:
         """Report the finished request and send its response. `error` is the error's type, or "" for success."""
         gateway = self._gateway
@@ -215,7 +219,8 @@ class RequestHandler:
         if not (is_slow or error or gateway.feed.watched):
             return
         is_shed = received.is_refused or error in _THROTTLES
-        record = self._description(status, error, message, seconds, is_brief=is_shed and not gateway.feed.watched)
+        is_brief = (is_shed or self._is_large_group()) and not gateway.feed.watched
+        record = self._description(status, error, message, seconds, is_brief=is_brief)
         if is_slow or error:
             trail = trail or CallTrail()
             record = replace(
@@ -232,11 +237,13 @@ class RequestHandler:
     def _description(
         self, status: int, error: str, message: str, seconds: float, *, is_brief: bool
     ) -> request_feed.RequestRecord:
-        """Return the request's record. A brief one has no parts, so that shedding a request stays cheap."""
+        """Return the request's record. A brief one has no parts, so that refusing a request stays cheap."""
         operation, values = self.operation if self._is_valid() else None, self._gateway.feed.captures_values
         parts: tuple[request_feed.RequestPart, ...] = ()
         if operation is not None and not is_brief:
             parts = described_parts(operation, self.body, self.context, error, values=values)
+        elif self._is_large_group() and "Execute" in self.name:
+            operation = None  # only parsing the statements would tell their tables
         return request_feed.RequestRecord(
             time=self._gateway.clock.wall(),
             operation=self.name,

@@ -75,7 +75,7 @@ def _actions(body: dict[str, Any]) -> Iterator[_Action]:
 def _texts(operation: str, members: Sequence[tuple[RequestMember, _Action]], *, values: bool) -> tuple[str, str]:
     """Return the members' distinct expressions without values, and with them. Raises ApiError."""
     shapes, expressions = set(), []
-    for member, action in members:
+    for member, action in members[:1] if operation == "BatchGetItem" else members:  # its keys share one projection
         verb, compiled = _compiled(operation, *action)
         shapes.add(_labelled(verb, expressions_text(compiled)))
         if values:

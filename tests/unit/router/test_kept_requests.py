@@ -146,6 +146,17 @@ async def test_a_flood_of_client_errors_and_shed_requests_displaces_no_other_kin
     assert site.gateway.history.logs["failed"].limit.omitted == 2 + WEIGHTS_MAX["client error"] - LINES_PER_SECOND
 
 
+@pytest.mark.parametrize("count", [1, 100])
+async def test_a_refused_group_is_parsed_for_its_record_only_if_it_is_small(site_of, count):
+    site, names = site_of(), [f"attribute{each}" for each in range(100)]
+    twice = {"Keys": [KEY, KEY], "ProjectionExpression": ",".join(names)}
+    batch = await site.send("BatchGetItem", {"RequestItems": {f"table{each}": twice for each in range(count)}})
+    select = {"Statement": f"SELECT {','.join(names)} FROM absent WHERE pk = 'a'"}
+    transaction = await site.send("ExecuteTransaction", {"TransactStatements": [select] * count})
+    assert (batch.status, transaction.status, batch.table.startswith("table0")) == (400, 400, True)
+    assert [bool(each) for each in (batch.parts, transaction.parts, transaction.table)] == [count == 1] * 3
+
+
 async def test_a_tables_name_forges_no_line_or_field(site_of, caplog):
     await site_of().send("PutItem", {"TableName": 'a status=200\n"\u202e' + "x" * 5_000}, waited=1.0)
     line = ConsoleFormatter("router").format(caplog.records[0])
