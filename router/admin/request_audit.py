@@ -53,7 +53,7 @@ class RequestAudit:
                 via=cause.request_id if cause else "",
             )
 
-        if received.is_refused or 400 <= status < 500:
+        if 400 <= status < 500 or (received.is_refused and error):  # an admin route serves even a shed request
             self.log.add_refusal(self._clock.boottime(), describe, is_verified=bool(caller and caller.user))
         else:
             self.log.add_change(describe())

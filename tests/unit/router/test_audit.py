@@ -124,6 +124,26 @@ def test_a_strangers_flood_hides_no_refusal_of_a_user(lines):
     assert (len(lines()), log.omitted) == (REFUSALS_BURST + 1, 1)
 
 
+def test_a_strangers_lasting_flood_displaces_no_record_of_a_user():
+    log = AuditLog()
+    of_user, of_stranger = (AuditRecord(time=0, operation="DeleteTable", outcome="no", user=each) for each in ("a", ""))
+    log.add_refusal(0, lambda: of_user, is_verified=True)
+    for second in range(RECORDS_KEPT):
+        log.add_refusal(second, lambda: of_stranger, is_verified=False)
+    assert of_user in log.records()
+
+
+async def test_a_change_that_a_route_makes_despite_overload_is_never_omitted(lines):
+    async def serve(_request):
+        return b"{}"
+
+    gateway = gateway_of(admin_routes=[AdminRoute("/trizone/new", serve, methods=(b"PUT",))], clock=ManualClock())
+    for _ in range(REFUSALS_BURST + 1):
+        gateway.handle(HttpRequest(b"PUT", b"/trizone/new", {}, b"", is_refused=True), lambda _: None)
+    await settle()
+    assert [each.outcome for each in lines()] == ["ok"] * (REFUSALS_BURST + 1)
+
+
 async def test_a_change_that_the_routers_end_interrupts_has_an_unknown_outcome(lines):
     gateway = deleting(lambda *_: Work(asyncio.Event().wait))
     delete(gateway, "orders")

@@ -17,7 +17,7 @@ OK: Final = "ok"
 UNKNOWN: Final = "unknown"
 """The outcome of a change that was interrupted, and may have been made."""
 RECORDS_KEPT: Final = 200
-"""Of changes, and as many of refusals."""
+"""Of changes, of verified senders' refusals, and of other refusals."""
 REFUSALS_BURST: Final = 200
 
 _log = logging.getLogger(AUDIT_LOGGER)
@@ -64,13 +64,13 @@ class AuditRecord(msgspec.Struct, frozen=True, kw_only=True):
 class AuditLog:
     """Writes a process's audit lines. Only those of refusals are limited, and the next line counts the omitted ones.
 
-    Verified senders have a limit of their own, so that a stranger's flood does not hide their refusals.
+    Verified senders have a limit and room of their own, so that a stranger's flood does not hide their refusals.
     """
 
     def __init__(self) -> None:
         self._limits = {is_verified: LineLimit(REFUSALS_BURST) for is_verified in (False, True)}
         self._changes: deque[AuditRecord] = deque(maxlen=RECORDS_KEPT)
-        self._refusals: deque[AuditRecord] = deque(maxlen=RECORDS_KEPT)
+        self._refusals = {is_verified: deque[AuditRecord](maxlen=RECORDS_KEPT) for is_verified in (False, True)}
 
     @property
     def omitted(self) -> int:
@@ -79,7 +79,7 @@ class AuditLog:
 
     def records(self) -> list[AuditRecord]:
         """Return the latest changes and refusals, oldest first."""
-        return sorted((*self._changes, *self._refusals), key=lambda each: each.time)
+        return sorted((*self._changes, *self._refusals[False], *self._refusals[True]), key=lambda each: each.time)
 
     def add_change(self, record: AuditRecord) -> None:
         """Log a change that was made, or may have been."""
@@ -88,7 +88,7 @@ class AuditLog:
     def add_refusal(self, now: float, describe: Callable[[], AuditRecord], *, is_verified: bool) -> None:
         """Log a refused attempt at the boottime `now`, or count it as omitted."""
         if self._limits[is_verified].admits(now):
-            self._refusals.append(self._write(describe()))
+            self._refusals[is_verified].append(self._write(describe()))
 
     def _write(self, record: AuditRecord) -> AuditRecord:
         """Log the record, and return it with its texts made harmless."""
