@@ -25,7 +25,7 @@ RESOURCE_MEMBERS: Final = (
     *("StackName", "ChangeSetName"),
 )
 """The members by which operations name what they change."""
-_FAULT_TARGETS: Final = ("node", "zone", "table", "process")
+_FAULT_TARGETS: Final = ("node", "zone", "table", "process", "peer")
 _COMMAND_OPTIONS: Final = ("change", "mode", "switch", "unsafe", "partition")  # not `at`, which is an item's key
 
 

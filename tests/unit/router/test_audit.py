@@ -78,6 +78,11 @@ def test_faults_are_described(method, path, expected):
     assert fault_change(HttpRequest(method, b"/trizone/faults" + path, {}, body)) == expected
 
 
+def test_a_cut_link_is_described_by_both_ends():
+    body = b'{"kind": "cut-link", "process": "router", "peer": "n1"}'
+    assert fault_change(HttpRequest(b"PUT", b"/trizone/faults", {}, body)).resource == "router,n1"
+
+
 async def test_a_new_route_is_audited_unless_it_only_gets(lines):
     async def serve(_request):
         return b"{}"
