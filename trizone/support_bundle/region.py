@@ -1,7 +1,7 @@
 """Finds the processes of one region, and asks them all at once.
 
 The status gets half of the time, because it names the processes. Each of them then gets a quarter for its report, and
-if that fails, another for its metrics port. The routers' recent requests get all time that is left.
+if that fails, another for its metrics port. The routers' requests and audit records get the time left.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
 from trizone.client.cluster_client import ClusterClient
-from trizone.client.kept_records import kept_requests
+from trizone.client.kept_records import audit_records, kept_requests
 from trizone.client.operator_access import operator_security, operator_transport
 from trizone.client.router_client import RouterClient
 from trizone.client.status_model import Status
@@ -37,6 +37,8 @@ from trizone.support_bundle.process_files import ProcessAnswers, add_process
 from trizone.support_bundle.public_status import public_events, public_status
 
 _Answer = TypeVar("_Answer")
+_ReadKept: TypeAlias = Callable[[Sequence[RouterClient]], tuple[object, list[str]]]
+"""Returns a file's content, and a sentence for each router that is missing from it. Raises ClientError."""
 
 
 class _Surveyed(NamedTuple):
@@ -185,25 +187,28 @@ class RegionCollector:
     async def _add_routers(self, region: str, routers: Sequence[_Listed], deadline: float) -> None:
         found = await asyncio.gather(*(self._reach_router(*each) for each in routers))
         reports = [each if isinstance(each, NoAnswer) else each.report for each in found]
+        clients = [each.client for each in found if not isinstance(each, NoAnswer)]
         await asyncio.gather(
             *(self._add_process(region, each.process, report) for each, report in zip(routers, reports, strict=True)),
-            self._add_requests(region, [each.client for each in found if not isinstance(each, NoAnswer)], deadline),
+            self._add_kept(region, "requests", _public_requests, clients, deadline),
+            self._add_kept(region, "audit", _public_audit, clients, deadline),
         )
 
-    async def _add_requests(self, region: str, routers: Sequence[RouterClient], deadline: float) -> None:
-        """Add the slow and failed requests of all routers that `routers` lead to."""
+    async def _add_kept(
+        self, region: str, part: str, read: _ReadKept, routers: Sequence[RouterClient], deadline: float
+    ) -> None:
+        """Add one kind of records of all routers that `routers` lead to."""
         if not routers:
-            self._contents.lacks(region, "requests", "No router has given its report, so none was asked for them.")
+            self._contents.lacks(region, part, "No router has given its report, so none was asked for its records.")
             return
-        timeout_s = round(deadline - time.monotonic(), 1)
-        answer = await attempt(in_thread(lambda: kept_requests(routers, KeptQuery())), timeout_s)
+        answer = await attempt(in_thread(lambda: read(routers)), round(deadline - time.monotonic(), 1))
         if isinstance(answer, NoAnswer):
-            self._contents.lacks(region, "requests", answer.reason)
+            self._contents.lacks(region, part, answer.reason)
             return
-        requests, problems = answer
-        self._contents.add_json(region, "requests.json", [each.without_data() for each in requests])
+        records, problems = answer
+        self._contents.add_json(region, f"{part}.json", records)
         for problem in problems:
-            self._contents.lacks(region, "requests", problem)
+            self._contents.lacks(region, part, problem)
 
     async def _reach_router(self, process: ProcessRecord, own_address: str) -> _ReachedRouter | NoAnswer:
         """Prefer the router's own address, because a shared one may lead to a frozen router next time."""
@@ -244,3 +249,18 @@ class RegionCollector:
 
 def _is_report_of(report: ProcessReport, process: ProcessRecord) -> bool:
     return (report.settings.get("name"), report.pid) == (process.name, process.pid)
+
+
+def _public_requests(routers: Sequence[RouterClient]) -> tuple[object, list[str]]:
+    requests, problems = kept_requests(routers, KeptQuery())
+    return [each.without_data() for each in requests], problems
+
+
+def _public_audit(routers: Sequence[RouterClient]) -> tuple[object, list[str]]:
+    """Return the records by router. Their access keys are left out, because a client may send its secret as one."""
+    collected = audit_records(routers)
+    public = {
+        router: [msgspec.structs.replace(each, access_key="") for each in records]
+        for router, records in collected.by_router.items()
+    }
+    return public, collected.problems

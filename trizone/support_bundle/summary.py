@@ -25,7 +25,7 @@ def summary_files(contents: BundleContents, now: float) -> dict[str, bytes]:
 
 def _lines(contents: BundleContents, now: float) -> Iterator[str]:
     yield f"Trizone {VERSION} collected this support bundle at {iso_time(now)}."
-    yield "It has no secrets, items or logs. It names tables, attributes, users, hosts and files."
+    yield "It has no secrets, items or logs. It names tables, attributes, users, hosts, clients' addresses and files."
     yield ""
     for region, level in sorted(contents.feature_levels.items()):
         yield f"The feature level of {region} is {'unknown' if level is None else level}."

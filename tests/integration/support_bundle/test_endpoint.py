@@ -7,7 +7,9 @@ import urllib.error
 import urllib.request
 from contextlib import contextmanager, suppress
 
+import boto3
 import pytest
+from botocore.exceptions import ClientError
 
 from tests.integration.support_bundle.bundles import Bundle, collected
 from tests.support.launching import called, finished
@@ -55,6 +57,16 @@ def test_a_cluster_in_one_process_gives_all_but_metrics(trizone, tmp_path, monke
     assert [part for _, part in bundle.missing] == ["metrics"]
     assert [each["version"] for each in bundle.processes.values()] == [VERSION]
     assert [each["role"] for each in bundle.json("us-east-1/status.json")["processes"]].count("storagenode") == 3
+
+
+def test_audit_records_come_without_their_access_keys(trizone, tmp_path):
+    keys = {"aws_access_key_id": "swapped-secret", "aws_secret_access_key": "key"}
+    with pytest.raises(ClientError):
+        boto3.client("dynamodb", "us-east-1", endpoint_url=trizone, **keys).delete_table(TableName="never-made")
+    bundle = collected(tmp_path, trizone)
+    (records,) = bundle.json("us-east-1/audit.json").values()
+    assert ("DeleteTable", "never-made") in {(each["operation"], each["resource"]) for each in records}
+    assert not bundle.reveals("swapped-secret")
 
 
 def test_a_router_calls_no_stranger_and_tells_no_web_page(trizone):

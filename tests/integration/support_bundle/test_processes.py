@@ -115,6 +115,8 @@ def test_everything_is_there_but_secrets_and_items(data, tmp_path, kind):
     requests = bundle.json("us-east-1/requests.json")
     assert [each["operation"] for each in requests if each.get("error") == "ValidationException"] == ["PutItem"] * 2
     assert "ExecuteStatement" in {each["operation"] for each in requests}
+    audited = [each for records in bundle.json("us-east-1/audit.json").values() for each in records]
+    assert ("CreateTable", "root") in {(each["operation"], each["user"]) for each in audited}
     assert bundle.reveals("orders", PARTITION_KEY, SORT_KEY, VALUE, NUMBER, *secrets_of(data)) == ["orders"]
 
 
@@ -213,5 +215,5 @@ def test_an_older_release_gives_its_status_metrics_and_levels(tmp_path):
     finally:
         up.stop()
     assert {(each["version"], each["supported_feature_level"]) for each in bundle.processes.values()} == {(None, 33)}
-    assert {part for _, part in bundle.missing} == {"version", "requests"}
+    assert {part for _, part in bundle.missing} == {"version", "requests", "audit"}
     assert bundle.summary["feature_levels"] == {"us-east-1": 33}
