@@ -22,7 +22,7 @@ def define_support_bundle(command: Parser) -> None:
     command.add_argument(
         "--output",
         "-o",
-        type=Path,
+        type=_output,
         metavar="PATH",
         help="write this new .tar.gz file, or one in this folder (default: the current folder)",
     )
@@ -35,6 +35,13 @@ def define_support_bundle(command: Parser) -> None:
     )
     add_target(command, url=parse_endpoint)
     command.set_defaults(run=_write)
+
+
+def _output(text: str) -> Path:
+    """Return the path. `Path` would drop a final slash, and so make a file of a missing folder."""
+    if text.endswith("/") and not Path(text).is_dir():
+        raise argparse.ArgumentTypeError(f"there is no folder {text!r}")
+    return Path(text)
 
 
 def _write(arguments: argparse.Namespace) -> None:

@@ -64,3 +64,9 @@ def test_a_bad_path_is_refused_before_the_cluster_is_sought(tmp_path, name, prob
     (tmp_path / "dangling").symlink_to(tmp_path / "none")
     done = called("support-bundle", "--data", str(tmp_path / "none"), "--output", str(tmp_path / name))
     assert (done.returncode, done.stderr) == (2, f"{tmp_path / name} {problem}\n")
+
+
+def test_a_missing_folder_is_refused_and_does_not_become_a_file(tmp_path):
+    result = called("support-bundle", "--output", f"{tmp_path}/new/", "--data", str(tmp_path))
+    assert (result.returncode, "there is no folder" in result.stderr) == (2, True)
+    assert not (tmp_path / "new").exists()
