@@ -54,6 +54,7 @@ class RouterMetrics(Collector):
         yield _gauge("connections", "Open connections of clients.", router.connections)
         yield _gauge("calls_outstanding", "Calls to storage nodes under way.", router.executor.outstanding)
         yield _gauge("calls_retrying", "Of those, the ones that had to back off.", router.executor.count_retrying())
+        yield _gauge("isolated", "1 while no storage node answers this router's requests.", int(router.is_isolated))
         yield _gauge("catalog_version", "Version of the catalog in use.", router.catalog.topology.version)
         yield _gauge("catalog_watched", "1 while auto-admin tells of changes.", int(router.catalog.watching))
 

@@ -40,7 +40,7 @@ from trizone.router.admin.hot_keys import HotKeyReader
 from trizone.router.admin.kept_routes import kept_routes
 from trizone.router.admin.policy_watch import watch_policies
 from trizone.router.admin.process_routes import process_routes
-from trizone.router.admin.reachability import Reachability
+from trizone.router.admin.reachability import PROBE_SECONDS, Reachability
 from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory
 from trizone.router.admin.routes import AdminRoute
@@ -286,7 +286,21 @@ class Router:
         self.catalog.start()
         await self.catalog.ready()
         self._tasks.restarting("time_keeper", self.time_keeper.run)
+        self._tasks.repeating("isolation", self._check_isolation, lambda: PROBE_SECONDS)
         await self.time_keeper.first_comparison()
+
+    async def _check_isolation(self) -> None:
+        """Tell auto-admin when no storage node answers this router. No relay can report that."""
+        if self.is_isolated or self.executor.count_retrying():
+            is_isolated = bool(await self.reachability.problem())
+            if is_isolated != self.is_isolated:
+                self._record.is_isolated = is_isolated
+                await self.catalog.announce()
+
+    @property
+    def is_isolated(self) -> bool:
+        """Whether requests have needed a storage node, and none answers."""
+        return self._record.is_isolated
 
     def _start_watches(self, *, shared: bool) -> None:
         tasks, catalog, settings = self._tasks, self.catalog, self._settings

@@ -91,6 +91,10 @@ groups:
           group by (region, source, target) (trizone_storagenode_link_broken
           * on (instance) group_left (region) instance:trizone:info)
           and on (region, target) label_replace(node:trizone:up == 1, "target", "$1", "name", "(.*)")
+          or group by (region, source, target) (label_replace(label_replace(
+          (trizone_router_isolated == 1) * on (instance) group_left (region, name) instance:trizone:name,
+          "source", "$1", "name", "(.*)"), "target", "any storage node", "", ""))
+          and on (region) node:trizone:up == 1
       - record: status:trizone_requests:irate
         expr: >-
           sum by (region, status) (irate(trizone_router_requests_total[2m])
@@ -360,7 +364,7 @@ groups:
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.source }} does not reach {{ $labels.target }}, which is running: check the network between them"
+          summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.source }} does not reach {{ $labels.target }}: check the network between them"
           runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonelinkbroken'
       - alert: TrizoneFlushSlow
         expr: >-

@@ -1,4 +1,4 @@
-"""Whether a router reaches any storage node, for the health checks of load balancers.
+"""Whether a router reaches any storage node, for the health checks of load balancers and for the status.
 
 The probe is a call that a node answers without work, outside the request queues. So a slow node counts as reached.
 Probes run only while something checks.

@@ -39,6 +39,9 @@ class Judge:
         self.detail = ""
         self.hung_s = 0.0
         """For how long the disk has hung; 0 if it does not."""
+        self.symptom = ""
+        """The measurement by which the node has long been slow, if that does not impair it."""
+        self._slow_since: float | None = None
         self._zone = zone
         self._impaired_after_s = impaired_after_s
         self._outlier_since: float | None = None
@@ -60,13 +63,13 @@ class Judge:
 
     def examine(self, found: Examination, peers: Sequence[PeerState], now: float) -> None:
         """Update the state from new measurements, and the latest ones of the peers in other zones."""
-        slowness = self._slowness(found, peers)
+        self.hung_s = self._hung_s(found, now)
+        self._disk_busy_s, self._examined_at = found.disk_busy_s, now
+        slowness = None if self.hung_s else self._slowness(found, peers)
         if slowness is None:
             self._outlier_since = None
         elif self._outlier_since is None:
             self._outlier_since = now
-        self.hung_s = self._hung_s(found, now)
-        self._disk_busy_s, self._examined_at = found.disk_busy_s, now
         self._is_sick = False
         if self.hung_s:
             self._impair(Impairment.HUNG_DISK, f"its disk has hung for {self.hung_s:,.0f} s", now)
@@ -76,6 +79,18 @@ class Judge:
             self._impair(slowness, describe(slowness, found.measured, peers), now)
         elif self.reason is not None and slowness is None and now - self._sick_at >= self._probation_s:
             self._return(now)
+        self.symptom = self._symptom(found, peers, now)
+
+    def _symptom(self, found: Examination, peers: Sequence[PeerState], now: float) -> str:
+        """Describe a slowness that has lasted for so long that an outlier would have been impaired for it."""
+        suspicions = found.unexplained.suspicions()
+        if not (suspicions and peers and self._impaired_after_s) or self._is_sick:
+            self._slow_since = None
+            return ""
+        if self._slow_since is None:
+            self._slow_since = now
+        has_lasted = now - self._slow_since >= 2 * self._impaired_after_s
+        return describe(suspicions[0], found.measured, peers) if has_lasted else ""
 
     def _hung_s(self, found: Examination, now: float) -> float:
         """Return for how long the disk has hung. That ends with a timely answer, and not with a late one."""

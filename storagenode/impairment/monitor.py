@@ -68,7 +68,7 @@ class ImpairmentMonitor:
             space.measure(log_is_short=self._flusher.short_of_space)
             if now - self._examined_at >= EXAMINATION_INTERVAL_S:
                 self._examine(now)
-            if self._vitals.report.reason or space.short or self._judge.reason:
+            if self._vitals.report.ByteSize() or space.short or self._judge.reason or self._judge.symptom:
                 self._publish(now)
             for_space = space.short and now - space.short_since >= grace_s
             is_moving = (for_space or self._is_sick()) and self._evacuation.step(for_space=for_space)
@@ -147,4 +147,5 @@ class ImpairmentMonitor:
             detail=judge.detail,
             hung_s=int(judge.hung_s),
             probation_s=ceil(judge.probation_left_s(now)),
+            symptom=judge.symptom,
         )

@@ -29,6 +29,7 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
         content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
         content |= {"problems": status.problems} if status.problems else {}
         content |= {"impaired": status.impaired} if status.impaired else {}
+        content |= {"slow_nodes": status.slow_nodes} if status.slow_nodes else {}
         content |= {"broken_links": status.broken_links} if status.broken_links else {}
         content |= {"clocks": status.clocks} if status.clocks else {}
         content |= {"unevaluable_denies": status.unevaluable_denies} if status.unevaluable_denies else {}
@@ -57,7 +58,7 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     else:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         print("\n--details shows every partition and replica, --table NAME those of one table.")
-    for finding, remedy in describe_sickness(status.impaired, status.broken_links):
+    for finding, remedy in describe_sickness(status.impaired, status.slow_nodes, status.broken_links):
         print(f"\n{printable(finding)}\n  {printable(remedy)}")
     _show_problems(status)
     for line in describe_clocks(status.clocks):

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from typing import Final
 
 from trizone.cluster.impairments import REMEDIES, Impairment
-from trizone.cluster.wire import node_pb2
+from trizone.cluster.timekeeping.reporting import process_name
+from trizone.cluster.wire import common_pb2, node_pb2
 
-LINKS_NAMED: Final = 10
+NAMED_MAX: Final = 10
+SLOW_REMEDY: Final = "It keeps its work, because other zones are slow too. Check what they share."
 LINK_REMEDY: Final = "Check the firewall, the routes and the name resolution between the two."
 
 
@@ -45,10 +48,22 @@ def impaired_nodes(reports: Iterable[node_pb2.Report]) -> tuple[ImpairedNode, ..
     return tuple(found)
 
 
-def broken_links(reports: Collection[node_pb2.Report], names: Mapping[int, str]) -> tuple[BrokenLink, ...]:
+def slow_nodes(reports: Iterable[node_pb2.Report]) -> dict[str, str]:
+    """Return the measurement of each node that is slow and keeps its work, by name."""
+    return dict(sorted((each.node.name, each.impairment.symptom) for each in reports if each.impairment.symptom))
+
+
+def broken_links(
+    reports: Collection[node_pb2.Report], names: Mapping[int, str], routers: Iterable[common_pb2.RouterRecord]
+) -> tuple[BrokenLink, ...]:
     """Return each link once. A node that neither reports nor is reached by a relay is down, and its links are not."""
     running = {report.node.node for report in reports}
     relays: dict[tuple[str, str], str | None] = {}
+    for router in routers:
+        if router.is_isolated:
+            address = router.advertised or router.address
+            source = process_name(router.name, address) if address else router.name
+            relays |= {(source, report.node.name): None for report in reports}
     for report in reports:
         for link in report.broken_links:
             ends = link.source, names.get(link.node, str(link.node))
@@ -59,16 +74,20 @@ def broken_links(reports: Collection[node_pb2.Report], names: Mapping[int, str])
     return tuple(BrokenLink(source, target, relays[source, target]) for source, target in sorted(relays))
 
 
-def describe_sickness(nodes: Sequence[ImpairedNode], links: Sequence[BrokenLink]) -> Iterator[tuple[str, str]]:
+def describe_sickness(
+    nodes: Sequence[ImpairedNode], slow: Mapping[str, str], links: Sequence[BrokenLink]
+) -> Iterator[tuple[str, str]]:
     """Yield what is wrong, and what to do about it."""
     for each in nodes:
         if each.probation_seconds:
             finding = f"{each.node} was impaired ({each.reason}), and is on probation."
-            yield finding, f"It returns by itself in {each.probation_seconds:,} s, unless it falls sick again."
+            yield finding, f"It returns by itself in {each.probation_seconds:,} s, unless it is slower than its peers."
         else:
             yield f"{each.node} is impaired ({each.reason}){each.detail and f': {each.detail}'}.", each.remedy
-    for link in links[:LINKS_NAMED]:
+    for name, symptom in islice(slow.items(), NAMED_MAX):
+        yield f"{name} is slow: {symptom}.", SLOW_REMEDY
+    for link in links[:NAMED_MAX]:
         way = f" Its requests go through {link.relay}." if link.relay else ""
         yield f"{link.source} does not reach {link.target}, which is running.{way}", link.remedy
-    if others := links[LINKS_NAMED:]:
+    if others := links[NAMED_MAX:]:
         yield f"{len(others):,} more links are broken.", "trizone status --json lists them all."

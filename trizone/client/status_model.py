@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from trizone.client.clock_status import ClockProblem, clock_problems
-from trizone.client.sickness_status import BrokenLink, ImpairedNode, broken_links, impaired_nodes
+from trizone.client.sickness_status import BrokenLink, ImpairedNode, broken_links, impaired_nodes, slow_nodes
 from trizone.cluster.catalog.convert import partition_from_wire, record_from_wire
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import merge_records
@@ -168,6 +168,8 @@ class Status:
     clocks: tuple[ClockProblem, ...] = ()
     impaired: tuple[ImpairedNode, ...] = ()
     broken_links: tuple[BrokenLink, ...] = ()
+    slow_nodes: Mapping[str, str] = field(default_factory=dict)
+    """The measurement of each node that is slow without being impaired for it."""
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -205,7 +207,10 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         events=tuple((each.time, each.text) for member in members.values() for each in member.events),
         clocks=clock_problems(reports.values()),
         impaired=impaired_nodes(reports.values()),
-        broken_links=broken_links(reports.values(), {node.node: node.name for node in catalog.nodes}),
+        broken_links=broken_links(
+            reports.values(), {node.node: node.name for node in catalog.nodes}, _routers(members.values())
+        ),
+        slow_nodes=slow_nodes(reports.values()),
     )
 
 

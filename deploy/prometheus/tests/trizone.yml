@@ -651,6 +651,8 @@ tests:
       - { series: 'trizone_storagenode_info{job="storagenode",instance="n2:9090",name="node-n2",zone="b",region="us-east-1"}', values: "1x10" }
       - { series: 'trizone_autoadmin_info{instance="m:9090",region="us-east-1"}', values: "1x10" }
       - { series: 'trizone_autoadmin_node_heard{instance="m:9090",name="node-n2",zone="b"}', values: "1x10" }
+      - { series: 'trizone_clock_deletions_waiting{instance="r1:9090",process="router at r1:8000",region="us-east-1"}', values: "0x10" }
+      - { series: 'trizone_router_isolated{instance="r1:9090"}', values: "1x10" }
       - { series: 'trizone_storagenode_link_broken{instance="n1:9090",source="node-n1",target="node-n2",relayed="false"}', values: "1x10" }
     alert_rule_test:
       - eval_time: 4m
@@ -658,7 +660,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, region: us-east-1, source: node-n1, target: node-n2 }
             exp_annotations:
-              summary: "us-east-1: node-n1 does not reach node-n2, which is running: check the network between them"
+              summary: "us-east-1: node-n1 does not reach node-n2: check the network between them"
+              runbook_url: https://docs.example.com/runbook#trizonelinkbroken
+          - exp_labels: { severity: ticket, region: us-east-1, source: "router at r1:8000", target: any storage node }
+            exp_annotations:
+              summary: "us-east-1: router at r1:8000 does not reach any storage node: check the network between them"
               runbook_url: https://docs.example.com/runbook#trizonelinkbroken
   - name: TrizoneLinkBroken stays silent
     interval: 1m

@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack
 import pytest
 
 from tests.simulation.faults.sickness import SICKNESSES, busiest, cut_from_a_router, cut_from_peers
-from tests.simulation.sick.stories import run
+from tests.simulation.sick.stories import TABLE, run
 from tests.support.tiers import tiered
 
 ROWS = ["cut from one router", "refused to one router", "two routers with different cuts"]
@@ -116,3 +116,20 @@ def test_a_router_that_is_cut_from_a_whole_zone_finds_a_relay_in_another():
             assert relayed_streams(ward)
 
     run(story, zones=(6, 1, 1))
+
+
+@pytest.mark.extended
+def test_the_status_names_a_router_that_reaches_no_node():
+    async def story(ward):
+        async with AsyncExitStack() as faults:
+            for node in ward.cluster.nodes:
+                await faults.enter_async_context(cut_from_a_router(ward.cluster, node))
+            waiting = asyncio.create_task(ward.writer.call_once("Scan", {"TableName": TABLE}))
+            await asyncio.sleep(10)
+            links = {(each.source, each.target) for each in (await ward.status()).broken_links}
+            assert links == {("router-1", node.name) for node in ward.cluster.nodes}
+        await waiting
+        await asyncio.sleep(8)
+        assert (await ward.status()).broken_links == ()
+
+    run(story)

@@ -39,7 +39,7 @@ def test_a_sick_node_is_named_gives_up_leading_and_returns(row):
             assert not sick.leads
             assert ward.elections() <= elections + 3  # the others may share out the new leaders
         await asyncio.sleep(5)
-        assert sick.name in ward.impaired()
+        assert ward.impaired() == {sick.name: REASONS[row]}
         assert await cluster.until(lambda: sick.leads, 30, step=0.5)
         assert not ward.impaired()
         events = [text for _, text in (await ward.status()).events if "impaired" in text]
@@ -72,6 +72,7 @@ def test_equally_slow_disks_move_nothing(seconds, zones):
             for node in ward.cluster.nodes:
                 await faults.enter_async_context(slow_disk(seconds, ward.cluster, node))
             await ward.write_for(30)
+            assert {"node-b", "node-c"} <= (await ward.status()).slow_nodes.keys()
         assert not any(node.node.monitor.times_impaired for node in ward.cluster.nodes)
         assert ward.elections() == elections
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Iterable
+from contextlib import suppress
 
 from google.protobuf.message import DecodeError
 from msgspec import MsgspecError
@@ -89,6 +90,12 @@ class CatalogClient:
             self._refreshing.cancel()
         if self._stream is not None:
             self._stream.close()
+
+    async def announce(self) -> None:
+        """Send auto-admin the changed `record`. Without a watch, the next one does."""
+        if self._stream is not None:
+            with suppress(TransportError):
+                await self._stream.send(self._watch_request(self._topology.version).SerializeToString())
 
     # --- reading ---
 

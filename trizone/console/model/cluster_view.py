@@ -111,7 +111,7 @@ class ClusterPicture:
     @property
     def findings(self) -> list[str]:
         """A paragraph for each impaired node, broken link and wrong clock, with its remedy."""
-        sickness = describe_sickness(self.status.impaired, self.status.broken_links)
+        sickness = describe_sickness(self.status.impaired, self.status.slow_nodes, self.status.broken_links)
         return [*map(" ".join, sickness), *describe_clocks(self.status.clocks)]
 
     @property
