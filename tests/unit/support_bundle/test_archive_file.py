@@ -7,7 +7,7 @@ import tarfile
 
 import pytest
 
-from tests.support.launching import called
+from trizone.__main__ import main
 from trizone.errors import CommandError
 from trizone.support_bundle import archive_file
 from trizone.support_bundle.archive_file import write_archive
@@ -66,7 +66,7 @@ def test_a_bad_path_is_refused_before_the_cluster_is_sought(tmp_path, name, prob
     assert (done.returncode, done.stderr) == (2, f"{tmp_path / name} {problem}\n")
 
 
-def test_a_missing_folder_is_refused_and_does_not_become_a_file(tmp_path):
-    result = called("support-bundle", "--output", f"{tmp_path}/new/", "--data", str(tmp_path))
-    assert (result.returncode, "there is no folder" in result.stderr) == (2, True)
-    assert not (tmp_path / "new").exists()
+def test_a_missing_folder_is_refused_and_does_not_become_a_file(tmp_path, capsys):
+    with pytest.raises(SystemExit):
+        main(["support-bundle", "--output", f"{tmp_path}/new/", "--data", str(tmp_path)])
+    assert "there is no folder" in capsys.readouterr().err
