@@ -7,6 +7,7 @@ import tarfile
 
 import pytest
 
+from tests.support.launching import called
 from trizone.__main__ import main
 from trizone.errors import CommandError
 from trizone.support_bundle import archive_file
