@@ -9,6 +9,7 @@ from typing import Any, Final
 from unittest.mock import patch
 
 from tests.simulation.harness.shape import TRIMMING, Shape
+from tests.simulation.harness.stores import WatchedStores
 from tests.simulation.mutants.replication import CRASHES, ELECTIONS, LOSSES, SPLITS, mutant, patched
 from tests.simulation.scenarios.storm import Features
 from trizone.dynamo.table import encode_table
@@ -112,8 +113,20 @@ def snapshot_without_its_position() -> Iterator[None]:
 @mutant({"stop, then power loss": 4.0, "isolate": 2.0, "two sides": 1.0}, clients=10)
 def clean_file_before_the_sync() -> Iterator[None]:
     """A node that stops says that its stores are whole before they are on the disk."""
-    with patched(Replicas, "sync", lambda _: lambda _self: None):
+    with patched(Replicas, "sync", lambda _: lambda _self: None), patched(WatchedStores, "open", _checking_the_tree):
         yield
+
+
+def _checking_the_tree(open_store: Any) -> Any:
+    """Make a broken tree fail the start, before LMDB can end the test's process on it."""
+
+    def opened(self: WatchedStores, partition: int, replica: int) -> LmdbStore:
+        if self.exists(partition, replica):
+            damage = self.structural_damage(partition, replica)
+            assert not damage, damage
+        return open_store(self, partition, replica)
+
+    return opened
 
 
 _POWER_CUTS: Final = {"power loss": 4.0, "power loss everywhere": 3.0, "kill node": 2.0}
