@@ -368,12 +368,12 @@ spec:
             runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonediskhangs'
         - alert: TrizoneNodeImpaired
           expr: >-
-            (trizone_storagenode_impaired{reason=~"slow-.*"} == 1)
+            (trizone_storagenode_impaired{reason!="no-space"} == 1)
             * on (instance) group_left (region, zone, name) instance:trizone:name
           for: 1m
           labels: { severity: ticket }
           annotations:
-            summary: '{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.name }} is impaired ({{ $labels.reason }}): check its {{ if eq $labels.reason "slow-disk" }}disk{{ else if eq $labels.reason "slow-network" }}network{{ else }}CPU and memory{{ end }}, or drain it'
+            summary: '{{ with $labels.region }}{{ . }}: {{ end }}{{ $labels.name }} is impaired ({{ $labels.reason }}): check its {{ if eq $labels.reason "slow-process" }}CPU and memory{{ else if eq $labels.reason "slow-network" }}network{{ else }}disk{{ end }}, or drain it'
             runbook_url: '{{ or $externalLabels.runbook "docs/using/troubleshooting.md" }}#trizonenodeimpaired'
         - alert: TrizoneLinkBroken
           expr: link:trizone:broken

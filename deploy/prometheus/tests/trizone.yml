@@ -623,6 +623,7 @@ tests:
     input_series:
       - { series: 'trizone_storagenode_info{job="storagenode",instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x10" }
       - { series: 'trizone_storagenode_impaired{instance="n1:9090",reason="slow-network"}', values: "1x10" }
+      - { series: 'trizone_storagenode_impaired{instance="n1:9090",reason="hung-disk"}', values: "1x10" }
       - { series: 'trizone_storagenode_impaired{instance="n1:9090",reason="slow-disk"}', values: "0x10" }
     alert_rule_test:
       - eval_time: 4m
@@ -631,6 +632,10 @@ tests:
           - exp_labels: { severity: ticket, reason: slow-network, instance: "n1:9090", name: node-n1, zone: a, region: us-east-1 }
             exp_annotations:
               summary: "us-east-1: node-n1 is impaired (slow-network): check its network, or drain it"
+              runbook_url: https://docs.example.com/runbook#trizonenodeimpaired
+          - exp_labels: { severity: ticket, reason: hung-disk, instance: "n1:9090", name: node-n1, zone: a, region: us-east-1 }
+            exp_annotations:
+              summary: "us-east-1: node-n1 is impaired (hung-disk): check its disk, or drain it"
               runbook_url: https://docs.example.com/runbook#trizonenodeimpaired
   - name: TrizoneNodeImpaired stays silent
     interval: 1m
