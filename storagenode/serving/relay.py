@@ -43,8 +43,9 @@ class Relay:
 
     async def serve(self, caller: Stream) -> None:
         """Storage/Relay: join the caller to the node that it names, until either closes its stream."""
+        opening = await caller.receive() or b""
         try:
-            request = storage_pb2.RelayRequest.FromString(await caller.receive() or b"")
+            request = storage_pb2.RelayRequest.FromString(opening)
         except DecodeError:
             return
         place = self._topology().node(request.target)
@@ -53,23 +54,27 @@ class Relay:
         self.streams[caller] = Relayed(request.source[:SOURCE_CHARACTERS_MAX], place.id, self._clock.boottime())
         try:
             with suppress(TransportError, OSError):
-                await _join(caller, await self._transport.open_stream(place.address, REQUESTS_METHOD))
+                await _join(caller, await self._transport.open_stream(place.address, REQUESTS_METHOD), opening)
         finally:
             del self.streams[caller]
 
 
-async def _join(caller: Stream, target: Stream) -> None:
-    """Tell the caller that the target has answered, and copy messages both ways until one direction ends."""
+async def _join(caller: Stream, target: Stream, opening: bytes) -> None:
+    """Tell the caller that the target has answered, and copy messages both ways until one direction ends.
+
+    No protocol here relies on a message arriving only once, so a repeat of the caller's `opening` message is dropped.
+    """
     copies = []
     try:
         await caller.send(b"")
-        copies = [start(partial(_copy, caller, target)), start(partial(_copy, target, caller))]
+        copies = [start(partial(_copy, caller, target, opening)), start(partial(_copy, target, caller))]
         await asyncio.wait(copies, return_when=asyncio.FIRST_COMPLETED)
     finally:
         target.close()
         await stop(*copies)
 
 
-async def _copy(source: Stream, target: Stream) -> None:
+async def _copy(source: Stream, target: Stream, dropped: bytes | None = None) -> None:
     while (message := await source.receive()) is not None:
-        await target.send(message)
+        if message != dropped:
+            await target.send(message)

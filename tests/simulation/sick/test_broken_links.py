@@ -71,6 +71,17 @@ def test_writes_happen_once_while_a_link_comes_and_goes():
 
 
 @pytest.mark.extended
+def test_a_relay_works_while_every_message_arrives_twice():
+    async def story(ward):
+        ward.cluster.network.weather.repeat_share = 1.0
+        async with cut_from_a_router(ward.cluster, busiest(ward.cluster.nodes)):
+            await ward.write_for(4)
+            assert relayed_streams(ward) == 1
+
+    run(story, partitions=1)
+
+
+@pytest.mark.extended
 def test_another_node_relays_when_the_relay_dies():
     async def story(ward):
         leader = busiest(ward.cluster.nodes)
