@@ -12,12 +12,11 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
-from typing import Any, Final, TypeAlias
-
-import orjson
+from typing import Any, Final
 
 from trizone.client.query_protocol import form_of, result_in
 from trizone.client.router_client import ADVICE, RouterClient, client_error, strict_rules_of
+from trizone.client.stack_plans import NAME_ADVICE, Members, ProposedChanges, as_foreign, located, proposal_of
 from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.dynamo.reasons import Reason
 from trizone.dynamo.strict import StrictRule
@@ -25,21 +24,19 @@ from trizone.errors import RefusedError
 from trizone.local.terminal import printable
 from trizone.stacks import DeployedStack
 from trizone.templates import kinds
+from trizone.templates.earlier_names import kept_names, table_names
 from trizone.templates.errors import TemplateError
 from trizone.templates.files.loading import LoadedTemplate, LoadOptions, load
 from trizone.templates.files.project import fingerprints
-
-Members: TypeAlias = dict[str, Any]
+from trizone.templates.names import StackScope
 
 REVIEW: Final = "REVIEW_IN_PROGRESS"
 MASK: Final = "****"
-NAME_ADVICE: Final = "Give this project's stack another --name, or give this name to replace that stack."
 POLL_S: Final = 0.25
 _SAM_BUILD: Final = "build"
 """The default name of the stack for the output of `sam build`, in every project."""
 _SHARED: Final = "0" * 16
 """The fingerprint of a stack to which two projects may have deployed. It is neither's, so both must confirm a loss."""
-_SAFEGUARDS: Final = frozenset(("DeletionPolicy", "UpdateReplacePolicy", "DeletionProtectionEnabled", "ResourcePolicy"))
 _UNSIGNED: Final = ("MissingAuthenticationToken", "InvalidClientTokenId", "SignatureDoesNotMatch")
 _ANY_TEMPLATE: Final = '{"Resources": {"Any": {"Type": "AWS::CloudFormation::WaitConditionHandle"}}}'
 
@@ -62,53 +59,6 @@ class StackSource:
     seed: bool = False
 
 
-@dataclass(frozen=True)
-class PlannedChange:
-    """`action` is create, adopt, update, replace or delete. `has_items` is None if it is unknown.
-
-    `deleted_regions` are the other regions in which a replica is deleted.
-    """
-
-    action: str
-    logical_id: str
-    type: str
-    physical_id: str
-    properties: list[str]
-    retains: bool
-    deletes_table: bool
-    has_items: bool | None
-    deleted_regions: list[str]
-    error: str
-
-
-@dataclass(frozen=True)
-class ProposedChanges:
-    """A change set. Even without `changes` it may not be empty: outputs or skipped resources can differ.
-
-    `loss` is a sentence on what it deletes, or "" if none of that can have items. `at_risk` names those that can.
-    It `is_foreign` if the stack appears to be another project's, and `takeover` is a sentence if it could also harm
-    that project. `seeds` are files of items, by their tables.
-    """
-
-    name: str
-    stack_id: str
-    id: str
-    is_empty: bool
-    changes: list[PlannedChange]
-    skipped: dict[str, str]
-    warnings: list[str]
-    loss: str
-    at_risk: list[str]
-    takeover: str = ""
-    seeds: tuple[tuple[str, Path], ...] = ()
-    is_foreign: bool = False
-
-    def check(self) -> None:
-        """Raises RefusedError if applying it must fail."""
-        if errors := [printable(each.error) for each in self.changes if each.error]:
-            raise RefusedError("\n".join(errors))
-
-
 class StackClient:
     """All methods raise ClientError. `report` gets a printable line for each step of an operation."""
 
@@ -126,7 +76,42 @@ class StackClient:
                 source.cdk_stack, source.stage, place.get("Region"), account, source.parameters, os.environ
             )
             options = replace(options, sam_env=source.sam_env, seed=source.seed, reads_nested=reads_nested)
-            return load(source.path, replace(options, outputs=cache(self._outputs)))
+            options = replace(options, outputs=cache(self._outputs), endpoint=str(self._router.endpoint))
+            try:
+                loaded = load(source.path, options)
+            except TemplateError:
+                if earlier := self._earlier_reading(source, options, None):
+                    return earlier
+                raise
+            return (self._earlier_reading(source, options, loaded) if loaded.has_settings else None) or loaded
+
+    def _earlier_reading(
+        self, source: StackSource, options: LoadOptions, corrected: LoadedTemplate | None
+    ) -> LoadedTemplate | None:
+        """Return the project as earlier versions read it, with a warning, if only that keeps its stack's tables."""
+        with suppress(TemplateError, RefusedError), suppress_api_errors("AccessDenied", "ValidationError"):
+            earlier = load(source.path, replace(options, is_earlier_reading=True))
+            if corrected and _essence(corrected) == _essence(earlier):
+                return None
+            name = source.name or earlier.name
+            is_renamed = corrected is not None and (source.name or corrected.name) != name
+            if (stack := self._find(name)) is None or (corrected and is_renamed and self._find(corrected.name)):
+                return None
+            wanted = self._table_names(corrected, stack) if corrected and not is_renamed else {}
+            if kept := kept_names(_tables(self.resources(name)), self._table_names(earlier, stack), wanted):
+                warning = (
+                    f"The stack {name} keeps its tables ({', '.join(kept)[:1_000]}), so its .env or samconfig files "
+                    "are read as in earlier versions. To read them as their own tool does, delete the stack and "
+                    "deploy it again, or give another --name."
+                )
+                document = replace(earlier.document, warnings=(warning, *earlier.document.warnings))
+                return replace(earlier, document=document)
+        return None
+
+    def _table_names(self, loaded: LoadedTemplate, stack: Members) -> dict[str, str]:
+        """Return the names that the tables would have after an update of the stack."""
+        parameters, exports = remembered_parameters(stack) | dict(loaded.parameters), cache(self.exports)
+        return table_names(loaded.document, scope_of(stack), parameters, lambda key: exports().get(key))
 
     @contextmanager
     def planned(self, source: StackSource) -> Iterator[ProposedChanges]:
@@ -205,9 +190,9 @@ class StackClient:
         try:
             with _sentences():
                 described = self._call("DescribeChangeSet", ChangeSetName=made["Id"])
-            proposal = _proposal(described, loaded)
+            proposal = proposal_of(described, loaded)
             if before is not None and not source.name and self._is_of_another_project(before, proposal, project):
-                proposal = _as_foreign(proposal, is_irreversible=bool(described.get("StatusReason")))
+                proposal = as_foreign(proposal, is_irreversible=bool(described.get("StatusReason")))
             yield proposal
         finally:
             with suppress(ApiError):
@@ -391,25 +376,28 @@ class StackClient:
         return result_in(action, self._router.send_form("cloudformation", form_of(action, members)))
 
 
+def scope_of(stack: Members) -> StackScope:
+    """Return where a described stack is deployed."""
+    region, account_id = stack["StackId"].split(":")[3:5]
+    return StackScope(stack["StackName"], region, account_id, stack["StackId"])
+
+
+def remembered_parameters(stack: Members) -> dict[str, str]:
+    """Return a described stack's parameters, without the masked ones."""
+    values = {each["ParameterKey"]: each["ParameterValue"] for each in stack.get("Parameters") or ()}
+    return {key: value for key, value in values.items() if value != MASK}
+
+
+def _essence(loaded: LoadedTemplate) -> tuple[object, ...]:
+    return loaded.name, loaded.body, loaded.parameters
+
+
 def is_from_elsewhere(stack: Members, project: list[str]) -> bool | None:
     """Return whether a stack was last deployed from a place with other fingerprints, or None if that is not known."""
     change_set = stack.get("ChangeSetId", "")
     if not re.search("/trizone-.{36}-[0-9a-f]{16}", change_set):  # as from older versions and other tools
         return None
     return not any(each in change_set for each in project if each != _SHARED)
-
-
-def _as_foreign(plan: ProposedChanges, *, is_irreversible: bool) -> ProposedChanges:
-    """Return the plan with a warning about the other project, and with a `takeover` if it could harm that one."""
-    cause = f"The stack {plan.name} appears to be another project's"
-    takeover = ""
-    if any(each.action in ("delete", "replace") for each in plan.changes):
-        takeover = f"{cause}, and this would replace its resources."
-    elif is_irreversible or any(_SAFEGUARDS.intersection(each.properties) for each in plan.changes):
-        takeover = f"{cause}, and this would put its data at risk."
-    advice = f"If this project has only moved, add --name {plan.name}; otherwise give it another --name."
-    warning = f"{takeover} {NAME_ADVICE}" if takeover else f"{cause}, and both would share it. {advice}"
-    return replace(plan, is_foreign=True, takeover=takeover, warnings=[*plan.warnings, warning])
 
 
 def _tables(resources: Mapping[str, Members]) -> dict[str, str]:
@@ -439,59 +427,9 @@ def _sentences(loaded: LoadedTemplate | None = None) -> Iterator[None]:
         raise RefusedError(printable(str(loaded.document.locate(error) if loaded else error))) from None
     except ApiError as error:
         if loaded is not None and error.details and "Path" in error.details[0]:
-            raise RefusedError(printable(_located(error.details[0], loaded))) from None
+            raise RefusedError(printable(located(error.details[0], loaded))) from None
         if error.type == "TableHasItems":
             raise ItemsAtRiskError(printable(error.message)) from None
         if error.type in ("UnknownOperationException", "HttpError"):
             raise RefusedError("The server is too old for stacks, or is not a Trizone router.") from None
         raise client_error(error, f" {ADVICE}" if error.type in _UNSIGNED else "") from None
-
-
-def _located(error: Mapping[str, Any], loaded: LoadedTemplate) -> str:
-    path = tuple(orjson.loads(error["Path"]))
-    return str(TemplateError(error["Reason"], path, *loaded.document.place(path)))
-
-
-def _proposal(described: Members, loaded: LoadedTemplate) -> ProposedChanges:
-    warnings = [*loaded.document.warnings]
-    found = [each for each in described.get("Warnings") or () if not any(map(_repeats(each), warnings))]
-    warnings += found if "\n" in loaded.body else [each.removeprefix("line 1: ") for each in found]  # not the file's
-    if loaded.seeds is None:
-        advice = "add --seed, which for up and run takes the same file as --stack"
-        warnings.append(f"The seeds of the plugin serverless-dynamodb are not loaded; to load them, {advice}.")
-    if loaded.region not in (None, region := described["StackId"].split(":")[3]):
-        warnings.append(f"The template is meant for {loaded.region}, and this cluster is {region}.")
-    return ProposedChanges(
-        described["StackName"],
-        described["StackId"],
-        described["ChangeSetId"],
-        described["Status"] == "FAILED",
-        [_change(each["ResourceChange"], loaded) for each in described.get("Changes") or ()],
-        {each["LogicalResourceId"]: each["ResourceType"] for each in described.get("Skipped") or ()},
-        warnings,
-        printable(described.get("Loss", "")),
-        described.get("AtRisk") or [],
-        seeds=loaded.seeds or (),
-    )
-
-
-def _repeats(warning: str) -> Callable[[str], bool]:
-    """The router finds some of the loader's warnings again, without the file."""
-    return lambda other: other.endswith(warning.partition(": ")[2] or warning)
-
-
-def _change(change: Members, loaded: LoadedTemplate) -> PlannedChange:
-    actions = {"Add": "create", "Import": "adopt", "Remove": "delete", "Modify": "update"}
-    targets = [each["Target"] for each in change.get("Details") or ()]
-    return PlannedChange(
-        "replace" if change.get("Replacement") == "True" else actions[change["Action"]],
-        change["LogicalResourceId"],
-        change["ResourceType"],
-        change.get("PhysicalResourceId", ""),
-        [each.get("Name") or each["Attribute"] for each in targets],
-        change.get("PolicyAction", "").endswith("Retain"),
-        change.get("DeletesTable") == "true",
-        {"true": True, "false": False}.get(change.get("HasItems", "")),
-        change.get("DeletedRegions") or [],
-        _located(change["Error"], loaded) if change.get("Error") else "",
-    )

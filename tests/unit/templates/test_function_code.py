@@ -191,6 +191,7 @@ def test_the_dotenv_plugins_variables_reach_only_the_handler(tmp_path, settings,
         "serverless.json": serverless_service(function, plugins=plugins, useDotenv=True, custom={"dotenv": settings}),
         ".env": 'HOST=plain\nURL="//${HOST}/\\$1"\nOWN=shared',
         ".env.qa": "HOST=qa",
+        ".env.dev": "",  # the framework itself then reads nothing else
         "../.env": "OUTSIDE=1",
     }
     handler, _, _ = read(tmp_path / "app", files, **{"environment": {}, **options})

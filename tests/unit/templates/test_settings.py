@@ -32,6 +32,10 @@ def configured(folder, files, **options):
         "\ufeff" + DEPLOY.replace("deploy", "global").replace("\n", "\r\n") + "'A=1 B=\"x y\"'",
         YAML + 'A=1 B="x y"',
         YAML + "\n        - A=1\n        - B: x y",
+        YAML + "{$include: 'file://more.yaml'}",
+        YAML + "{A: 0, $include: ['file://more.yaml', B=other], B: '\"x y\"'}",
+        DEPLOY + "{'$include' = 'file://more.yaml'}",
+        YAML + "{A: ['', ' 1 ', null], B: x y}",
         YAML + "[{ParameterKey: A, ParameterValue: 1}, [B='x y']]",
     ],
 )
@@ -48,6 +52,20 @@ def test_a_word_that_sam_drops_is_named(tmp_path):
         True,
         False,
     )
+
+
+@pytest.mark.parametrize(
+    ("overrides", "parameters", "warning"),
+    [
+        ("'A= B=2'", {"B": "2"}, "A is dropped"),
+        ("'A=1 ParameterKey=B,ParameterValue=2'", {"B": "2"}, "A is dropped"),
+        ('\'A="1",B="2"\'', {"A": "1"}, "B is dropped"),
+        ("{A = true}", {"A": "True"}, "A gets a capital letter"),
+    ],
+)
+def test_pairs_that_sam_drops_or_changes_are_named(tmp_path, overrides, parameters, warning):
+    loaded = configured(tmp_path, {"samconfig.toml": DEPLOY + overrides})
+    assert (loaded.parameters, [warning in each for each in loaded.document.warnings]) == (parameters, [True])
 
 
 def test_deploy_wins_over_global_and_the_user_over_both_also_after_sam_build(tmp_path):
@@ -78,6 +96,7 @@ def test_deploy_wins_over_global_and_the_user_over_both_also_after_sam_build(tmp
         (DEPLOY + "'A: 1'", "Expected KEY=VALUE"),
         (DEPLOY + "'file://absent.json'", "no TOML, YAML or JSON file"),
         (DEPLOY + "'file://self.yaml'", "nest too deeply"),
+        (DEPLOY + "{'$include' = 1}", "takes a string"),
         (DEPLOY + "''\nstack_name = ['a']", "must be a string"),
     ],
 )
@@ -85,6 +104,37 @@ def test_wrong_settings_are_errors_only_if_they_are_asked_for(tmp_path, text, ca
     with pytest.raises(TemplateError, match=cause):
         configured(tmp_path, {"samconfig.toml": text} if text else {})
     assert load(tmp_path).parameters == {}
+
+
+@pytest.mark.parametrize(
+    ("files", "given", "advice"),
+    [
+        (["infra.tf"], "infra.tf", 'endpoints { dynamodb = "http://here:1" }'),
+        (["infra.tf"], ".", "Terraform"),
+        (["infra.tf.json"], "infra.tf.json", "Terraform"),
+        (["cdktf.json", "main.ts"], "main.ts", "Terraform"),
+        (["Pulumi.yaml"], ".", "dynamodb' http://here:1"),
+        (["Pulumi.yaml", "__main__.py"], "__main__.py", "Pulumi"),
+        (["sst.config.ts"], "sst.config.ts", 'dynamodb: "http://here:1"'),
+        (["sst.config.ts", ".sst/dist/manifest.json"], ".", "SST 3"),
+        (["cdk.json", "app.ts", "state.tf"], "app.ts", "cdk synth"),
+    ],
+)
+def test_projects_of_other_tools_get_advice_for_that_tool(tmp_path, files, given, advice):
+    write(tmp_path, dict.fromkeys(files, '{"provider": "export default $config({})"}'))
+    with pytest.raises(TemplateError) as raised:
+        load(tmp_path / given, LoadOptions(endpoint="http://here:1"))
+    assert advice in str(raised.value)
+
+
+@pytest.mark.parametrize("given", [".", "sst.config.ts"])
+def test_the_output_of_sst_2_is_found(tmp_path, given):
+    write(tmp_path, {"sst.config.ts": "export default {} satisfies SSTConfig", "dns.tf": ""})
+    with pytest.raises(TemplateError, match="npx sst build"):
+        load(tmp_path / given)
+    stack = {"type": "aws:cloudformation:stack", "properties": {"templateFile": "data.yaml"}}
+    write(tmp_path / ".sst/dist", {"manifest.json": {"artifacts": {"dev-data": stack}}, "data.yaml": TEMPLATE})
+    assert load(tmp_path / given).name == "dev-data"
 
 
 SEEDED = """

@@ -18,14 +18,8 @@ from trizone.cli.stacks.first_region import client_of_first_region
 from trizone.cli.stacks.seeds import wants_seeds
 from trizone.client import client_for
 from trizone.client.router_client import RouterClient
-from trizone.client.stacks import (
-    NAME_ADVICE,
-    ItemsAtRiskError,
-    PlannedChange,
-    ProposedChanges,
-    StackClient,
-    StackSource,
-)
+from trizone.client.stack_plans import NAME_ADVICE, PlannedChange, ProposedChanges
+from trizone.client.stacks import ItemsAtRiskError, StackClient, StackSource
 from trizone.errors import CommandError, RefusedError
 from trizone.local.progress import print_progress_to_stderr
 from trizone.local.terminal import DELETE_ADVICE, confirm_loss, counted, print_table, printable

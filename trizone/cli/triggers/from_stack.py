@@ -13,7 +13,7 @@ from typing import Any, Final
 from trizone.cli.stacks.actions import say, source_of
 from trizone.client.mappings import MappingClient
 from trizone.client.router_client import RouterClient, client_error
-from trizone.client.stacks import MASK, REVIEW, StackClient, is_from_elsewhere
+from trizone.client.stacks import REVIEW, StackClient, is_from_elsewhere, remembered_parameters, scope_of
 from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.errors import ClientError, CommandError, RefusedError, SetupError
 from trizone.handlers.attachment import function_of, stream_of, table_of
@@ -28,7 +28,7 @@ from trizone.templates.files.project import fingerprints, project_folder
 from trizone.templates.files.reading import ProjectFiles
 from trizone.templates.files.samconfig import find_config, unused_settings
 from trizone.templates.names import LocalTable
-from trizone.templates.stack import PENDING, StackScope, StackTemplate, TemplateError
+from trizone.templates.stack import PENDING, StackTemplate, TemplateError
 
 _DEPLOYED: Final = ("CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE")
 
@@ -90,10 +90,8 @@ class _DeployedTemplate:
             unused = unused_settings(config) if config else []
             raise CommandError(" ".join((f"There is no stack {name}; {advice}.", *unused)), code=1)
         self._stack, self._resources = stack, client.resources(name)
-        region, account_id = stack["StackId"].split(":")[3:5]
-        self._scope = StackScope(name, region, account_id, stack["StackId"])
-        values = {each["ParameterKey"]: each["ParameterValue"] for each in stack.get("Parameters") or ()}
-        parameters = {key: value for key, value in values.items() if value != MASK} | dict(self._loaded.parameters)
+        self._scope = scope_of(stack)
+        parameters = remembered_parameters(stack) | dict(self._loaded.parameters)
         exports = cache(client.exports)
         self._template = StackTemplate(
             self._loaded.document, self._scope, parameters, lambda key: exports().get(key), self._local_table

@@ -14,6 +14,7 @@ from trizone.templates.errors import NotATemplateError, TemplateError
 from trizone.templates.files.cdk import MANIFEST, choose_stack
 from trizone.templates.files.compose import COMPOSE_FILES, composed_parameters
 from trizone.templates.files.nested import with_includes, with_nested_stacks
+from trizone.templates.files.other_tools import SST_CONFIGS, check_tool, sst_output
 from trizone.templates.files.project import project_folder
 from trizone.templates.files.reading import LoadedTemplate, LoadOptions, ProjectFiles, read_bytes, stack_name
 from trizone.templates.files.samconfig import SamSettings, find_config, read_settings, unused_settings
@@ -25,7 +26,8 @@ __all__ = ["LoadOptions", "LoadedTemplate", "load"]
 _CODE_SUFFIXES: Final = (".ts", ".js", ".mjs", ".cjs", ".mts", ".cts", ".py")
 _USUAL_NAMES: Final = (
     "cdk.out", "template.yaml", "template.yml", "template.json", "serverless.yml", "serverless.yaml", "serverless.json",
-    "serverless.ts", "serverless.js", MANIFEST, ".amplify/artifacts/cdk.out", *COMPOSE_FILES,
+    "serverless.ts", "serverless.js", MANIFEST, ".amplify/artifacts/cdk.out", *COMPOSE_FILES, *SST_CONFIGS,
+    ".sst/dist",
 )  # fmt: skip
 
 
@@ -38,7 +40,7 @@ def load(path: Path, options: LoadOptions | None = None) -> LoadedTemplate:
     elif config is None:
         raise TemplateError("There is no samconfig.toml or samconfig.yaml for --sam-env.", file=str(path))
     else:
-        settings = read_settings(config, options.sam_env)
+        settings = read_settings(config, options.sam_env, is_earlier_reading=options.is_earlier_reading)
         is_chosen = settings.template and os.path.isdir(path) and os.path.samefile(path, config.parent)
         loaded = _configured(
             _load(path / settings.template if is_chosen else path, options, settings.warnings), settings
@@ -56,7 +58,7 @@ def _configured(loaded: LoadedTemplate, settings: SamSettings) -> LoadedTemplate
     if dropped := ", ".join(key for key in settings.parameters if key not in declared):
         warning = f"These parameter_overrides are ignored, because the template lacks them: {dropped[:1_000]}."
         loaded = replace(loaded, document=replace(loaded.document, warnings=(*loaded.document.warnings, warning)))
-    return replace(loaded, name=name, region=region, parameters=parameters, tags=settings.tags)
+    return replace(loaded, name=name, region=region, parameters=parameters, tags=settings.tags, has_settings=True)
 
 
 def _load(path: Path, options: LoadOptions, sam_warnings: list[str]) -> LoadedTemplate:
@@ -64,11 +66,17 @@ def _load(path: Path, options: LoadOptions, sam_warnings: list[str]) -> LoadedTe
         path /= MANIFEST
     if os.path.isdir(path):
         if not (found := next((path / each for each in _USUAL_NAMES if os.path.exists(path / each)), None)):
+            check_tool(path, options.endpoint)
             raise TemplateError(
                 "The folder has no template.yaml, serverless.yml or output of cdk synth.", file=str(path)
             )
         return _load(found, options, sam_warnings)
+    check_tool(path, options.endpoint)
+    if path.name in SST_CONFIGS:
+        return _load(sst_output(path), options, sam_warnings)
     if path.suffix in _CODE_SUFFIXES:
+        if path.stem != "serverless" and not os.path.isfile(path.parent / "cdk.json"):
+            check_tool(path.parent, options.endpoint)
         tool = _printing_command(path) if path.stem == "serverless" else "cdk synth"
         raise TemplateError(
             f"This is a program, and loading runs no code; give the result of `{tool}`.", file=str(path)

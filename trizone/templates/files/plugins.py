@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
 from trizone.templates.document import listed, members
 from trizone.templates.errors import TemplateError
+from trizone.templates.files.dotenv import MAX_FILES, load_file
 from trizone.templates.files.reading import LoadOptions, ProjectFiles
-from trizone.templates.files.variables import ServerlessVariables, dotenv_file, is_unresolved
+from trizone.templates.files.variables import ServerlessVariables, is_unresolved
 from trizone.templates.intrinsics import UNRESOLVED
 
 _SEEDING: Final = ("serverless-dynamodb", "dynamodb")
@@ -27,9 +27,6 @@ _EFFECTS: Final = {
 """The remedy for a plugin that may change a table or trigger, by a part of its name."""
 _EMULATORS: Final = ("offline", "local", "client")
 _DOTENV_PLUGIN: Final = "serverless-dotenv-plugin"
-_DOTENV_FILES_MAX: Final = 20
-_EXPANSION: Final = re.compile(r"\\\$|\$\{(\w+)(?::-([^${}]*))?\}|\$(\w+)")
-_EXPANDED_MAX: Final = 4_096  # Lambda's limit for all variables of a function
 
 
 def _plugin_names(variables: ServerlessVariables) -> list[str]:
@@ -41,21 +38,13 @@ def dotenv_variables(variables: ServerlessVariables, files: ProjectFiles, option
     """Return the variables that serverless-dotenv-plugin gives to every function. Raises TemplateError."""
     if _DOTENV_PLUGIN not in _plugin_names(variables):
         return {}
-    settings, real = members(variables.deep("${self:custom.dotenv, null}")), options.environment
-    stage = real.get("NODE_ENV") or options.parameters.get("env") or options.stage or "development"
+    settings, environment = members(variables.deep("${self:custom.dotenv, null}")), dict(variables.environment)
+    stage = environment.get("NODE_ENV") or options.parameters.get("env") or options.stage or "development"
     usual = (f".env.{stage}.local", f".env.{stage}", *([] if stage == "test" else [".env.local"]), ".env")
     names = listed(settings.get("path")) or [f"{settings.get('basePath') or ''}{each}" for each in usual]
     found: dict[str, str] = {}
-
-    def expanded(match: re.Match[str]) -> str:
-        name = match[1] or match[3]
-        return (real.get(name) or found.get(name) or match[2] or "") if name else "$"
-
-    for path in filter(None, map(files.find, map(str, names[:_DOTENV_FILES_MAX]))):
-        for name, value in dotenv_file(path).items():
-            if settings.get("variableExpansion") is not False and len(value) <= _EXPANDED_MAX:
-                value = _EXPANSION.sub(lambda match: expanded(match)[:_EXPANDED_MAX], value)[:_EXPANDED_MAX]
-            found.setdefault(name, real.get(name, value))
+    for path in filter(None, map(files.find, map(str, names[:MAX_FILES]))):
+        found |= load_file(path, environment, expands=settings.get("variableExpansion") is not False)
     if isinstance(included := settings.get("include"), list):
         return {name: value for name, value in found.items() if name in included}
     return {name: value for name, value in found.items() if name not in listed(settings.get("exclude"))}

@@ -23,6 +23,7 @@ class LoadOptions:
 
     So are `outputs`, which gives a stack's if it exists, and `composed`, the parameters from Serverless Compose.
     `sam_env` chooses an environment of samconfig.toml, and `seed` asks for the seeds of a service.
+    `is_earlier_reading` reads that file and `.env` files as Trizone did up to 0.5. `endpoint` is for advice.
     """
 
     stack: str | None = None
@@ -36,6 +37,8 @@ class LoadOptions:
     reads_nested: bool = True
     outputs: Callable[[str], Mapping[str, str] | None] = lambda _stack: None
     composed: Mapping[str, Any] = field(default_factory=dict)
+    is_earlier_reading: bool = False
+    endpoint: str = "http://127.0.0.1:8000"
 
 
 @dataclass(frozen=True)
@@ -43,6 +46,7 @@ class LoadedTemplate:
     """`body` and `parameters` are for the API. `document` has the same paths, with their files and lines.
 
     `seeds` has each table's name with a file of its items. It is None if the project has seeds that were not asked for.
+    Unless it `has_settings`, the earlier reading gives the same.
     """
 
     body: str
@@ -53,6 +57,7 @@ class LoadedTemplate:
     region: str | None = None
     tags: Mapping[str, str] = field(default_factory=dict)
     seeds: tuple[tuple[str, Path], ...] | None = ()
+    has_settings: bool = False
 
 
 def stack_name(text: str) -> str:

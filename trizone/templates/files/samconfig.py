@@ -43,7 +43,7 @@ def find_config(project: Path) -> Path | None:
     return next((folder / name for folder in folders for name in _NAMES if os.path.isfile(folder / name)), None)
 
 
-def read_settings(file: Path, environment: str) -> SamSettings:
+def read_settings(file: Path, environment: str, *, is_earlier_reading: bool = False) -> SamSettings:
     """Return an environment's settings. Raises TemplateError."""
     environments = _environments(file)
     if (settings := environments.get(environment)) is None:
@@ -51,7 +51,9 @@ def read_settings(file: Path, environment: str) -> SamSettings:
         raise TemplateError(f"There is no environment {environment}; {known}.", file=str(file))
     try:
         files, warnings = ProjectFiles(file.parent), list(_misplaced(file, environment, settings))
-        parameters, tags = (_pairs(settings.get(key), (key,), files, WorkAllowance(), warnings) for key in _APPLIED[1:])
+        overrides = _PairReader("parameter_overrides", warnings, is_exact=not is_earlier_reading)
+        parameters = overrides.read(settings.get("parameter_overrides"), files)
+        tags = _PairReader("tags", warnings, is_exact=False).read(settings.get("tags"), files)
         name, region, template = (_text(settings, key) for key in ("stack_name", "region", "template_file"))
         template = template or _text(settings, "template")
     except TemplateError as error:
@@ -112,36 +114,86 @@ def _text(settings: dict[str, Any], key: str) -> str:
     return as_text(value)
 
 
-def _pairs(
-    node: Any, path: tuple[str, ...], files: ProjectFiles, work: WorkAllowance, warnings: list[str]
-) -> dict[str, str]:
-    """Read a string of pairs, a mapping, the name of a file, or a list of those. Errors never quote a value."""
-    work.spend(path[:1], 1, len(node) if isinstance(node, str) else 0)
-    if len(path) > MAX_LEVELS:
-        raise TemplateError("The lists or files nest too deeply.", path[:1])
-    if isinstance(node, list):
-        parts = (_pairs(each, (*path, ""), files, work, warnings) for each in node)
-        return {key: value for part in parts for key, value in part.items()}
-    if isinstance(node, dict):
+class _PairReader:
+    """Reads the pairs of one setting. Errors and warnings never quote a value.
+
+    If it `is_exact`, it follows the SAM CLI 1.170 also where that includes files, changes values or drops pairs.
+    """
+
+    def __init__(self, setting: str, warnings: list[str], *, is_exact: bool) -> None:
+        self._path, self._warnings, self._is_exact = (setting,), warnings, is_exact
+        self._work = WorkAllowance()
+
+    def read(self, node: Any, files: ProjectFiles, level: int = 1) -> dict[str, str]:
+        """Read a string of pairs, a mapping, the name of a file, or a list of those."""
+        self._work.spend(self._path, 1, len(node) if isinstance(node, str) else 0)
+        if level > MAX_LEVELS:
+            raise TemplateError("The lists or files nest too deeply.", self._path)
+        if isinstance(node, list):
+            parts = (self.read(each, files, level + 1) for each in node)
+            return {key: value for part in parts for key, value in part.items()}
+        if isinstance(node, dict):
+            return self._from_mapping(node, files, level)
+        text = "" if node is None else as_text(node).strip()
+        if text.startswith("file://"):
+            return self._from_file(text.removeprefix("file://"), files, level)
+        return self._from_text(text)
+
+    def _from_mapping(self, node: dict[str, Any], files: ProjectFiles, level: int) -> dict[str, str]:
         if node.keys() == {"ParameterKey", "ParameterValue"}:
             node = {str(node["ParameterKey"]): node["ParameterValue"]}
-        return {key: ",".join(map(as_text, listed(value))) for key, value in node.items()}
-    text = "" if node is None else as_text(node).strip()
-    if text.startswith("file://"):
-        name = text.removeprefix("file://")
+        found: dict[str, str] = {}
+        for key, value in node.items():
+            if not self._is_exact:
+                found[key] = ",".join(map(as_text, listed(value)))
+            elif key != "$include":
+                found[key] = self._exact_value(key, value)
+            elif isinstance(value, str | list | None):
+                found |= self.read(value, files, level + 1)
+            else:
+                raise TemplateError("$include takes a string such as file://values.yaml, or a list.", self._path)
+        return found
+
+    def _exact_value(self, key: str, value: Any) -> str:
+        if isinstance(value, bool):
+            self._warnings.append(f"As in SAM, the boolean {key[:100]} gets a capital letter; quote it to avoid that.")
+        if isinstance(value, list):
+            value = ",".join(str(each).strip() for each in value if each not in (None, ""))
+        return "" if value is None else _unquoted(str(value))
+
+    def _from_file(self, name: str, files: ProjectFiles, level: int) -> dict[str, str]:
         if not name.endswith((".toml", ".yaml", ".yml", ".json")) or (file := files.find(name)) is None:
-            raise TemplateError(f"There is no TOML, YAML or JSON file {name}.", path[:1])
-        work.spend(path[:1], 1_000, file.stat().st_size)
-        return _pairs(_data(file), (*path, ""), files.beside(file), work, warnings)
-    found, advice = dict[str, str](), 'write a value with spaces as KEY="A B"'
-    for match in _PAIR.finditer(text):
-        if key := match[1] or match[2]:
-            found[_unquoted(key)] = _unquoted(match[3])
-        elif not found:
-            raise TemplateError(f"Expected KEY=VALUE; {advice}.", path[:1])
-        elif match[0].strip("\\,"):
-            warnings.append(f"As in SAM, a word after the value of {next(reversed(found))} is dropped; {advice}.")
-    return found
+            raise TemplateError(f"There is no TOML, YAML or JSON file {name}.", self._path)
+        self._work.spend(self._path, 1_000, file.stat().st_size)
+        return self.read(_data(file), files.beside(file), level + 1)
+
+    def _from_text(self, text: str) -> dict[str, str]:
+        matches = list(_PAIR.finditer(text))
+        has_long_form = any(match[1] for match in matches)
+        found, last_key, advice = dict[str, str](), "", 'write a value with spaces as KEY="A B"'
+        for match in matches:
+            if key := match[1] or match[2]:
+                last_key = _unquoted(key)
+                if self._is_exact and (remedy := _remedy_if_dropped(match, has_long_form=has_long_form)):
+                    self._warnings.append(f"As in SAM, {last_key[:100]} is dropped; {remedy}.")
+                else:
+                    found[last_key] = _unquoted(match[3])
+            elif not last_key:
+                raise TemplateError(f"Expected KEY=VALUE; {advice}.", self._path)
+            elif match[0].strip("\\,"):
+                self._warnings.append(f"As in SAM, a word after the value of {last_key} is dropped; {advice}.")
+        return found
+
+
+def _remedy_if_dropped(pair: re.Match[str], *, has_long_form: bool) -> str:
+    """Return what would make SAM see a pair that it passes over, or "" if it sees it."""
+    if not pair[3]:
+        return 'write an empty value as ""'
+    if pair[2] and has_long_form:
+        return "do not mix KEY=VALUE with ParameterKey=KEY in one string"
+    if pair[2] and pair.start() and pair.string[pair.start() - 1] != " ":
+        return "put a space before it"
+    return ""
 
 
 def _unquoted(text: str) -> str:

@@ -14,6 +14,7 @@ from trizone.templates import kinds
 from trizone.templates.document import MAX_DEPTH, FileLine, LinedDict, TemplateDocument, listed, members, place_of
 from trizone.templates.errors import TemplateError, TemplateLimitError, TemplatePath
 from trizone.templates.files.bundling import SERVICE, service_build
+from trizone.templates.files.dotenv import earlier_environment, framework_environment, framework_version
 from trizone.templates.files.nested import with_nested_stacks
 from trizone.templates.files.plugins import dotenv_variables, plugin_warnings, seed_files, seed_section
 from trizone.templates.files.reading import LoadedTemplate, LoadOptions, ProjectFiles, stack_name
@@ -65,9 +66,7 @@ class _ServiceCompiler:
                 raise TemplateError(
                     f"There is no section {key[:20]}; write {meant[0]}.", (), *self._source.place((key,))
                 )
-        version = as_text(self._known("self:frameworkVersion")).lstrip("^~>= ")
-        if reads_dotenv := bool(self._known("self:useDotenv") or version[:1] == "4"):
-            self._variables.read_dotenv(as_text(self._known("sls:stage")))
+        reads_dotenv = self._read_dotenv()
         template = self._resources()
         written = members(template.get("Resources"))
         template["Resources"] = _overlaid(self._functions(written), written)
@@ -105,7 +104,21 @@ class _ServiceCompiler:
             parameters,
             region and str(region),
             seeds=seeds if seed_section(self._variables) else (),
+            has_settings=True,
         )
+
+    def _read_dotenv(self) -> bool:
+        """Add the variables of the `.env` files to the environment, and return whether the framework reads any."""
+        declared, stage = self._known("self:frameworkVersion"), as_text(self._known("sls:stage"))
+        use_dotenv, real = self._variables.deep(self._known("self:useDotenv")), self._options.environment
+        if self._options.is_earlier_reading:
+            is_read = use_dotenv or as_text(declared).lstrip("^~>= ").startswith("4")
+            loaded = earlier_environment(self._files, real, stage) if is_read else None
+        else:
+            version = framework_version(declared, self._files)
+            loaded = framework_environment(self._files, real, stage, version, use_dotenv)
+        self._variables.environment.update(loaded or {})
+        return loaded is not None
 
     def _known(self, variable: str) -> Any:
         value = self._variables.attempt(f"${{{variable}}}")

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any, Final
 
 from trizone.templates.document import MAX_DEPTH, FileLine, LinedDict, LinedList, members, number_or_text, place_of
 from trizone.templates.errors import TemplateError, TemplateLimitError, UnknownValueError, WorkAllowance
-from trizone.templates.files.reading import LoadOptions, ProjectFiles, read_bytes
+from trizone.templates.files.reading import LoadOptions, ProjectFiles
 from trizone.templates.intrinsics import UNRESOLVED
 from trizone.templates.parameters import as_text
 
@@ -17,7 +16,6 @@ MAX_WARNINGS: Final = 50
 
 _START: Final = re.compile(r"(\\?)\$\{(?=\s*[a-zA-Z][\w.-]{0,40}(?:\(|:(?!:)))")  # not ${Name} or ${AWS::Region}
 _SOURCE: Final = re.compile(r"([a-zA-Z][\w.-]*)(?:\((.*)\))?", re.DOTALL)
-_DOTENV: Final = re.compile(r"""^[ \t]*(?:export )?([\w.-]+)[ \t]*=[ \t]*(?:"([^"]*)"|'([^']*)'|([^#\r\n]*))""", re.M)
 _STACK: Final = re.compile(r"cf\b")  # also cf(REGION), and the older cf.REGION
 _LITERALS: Final = {"true": True, "false": False, "null": None}
 _LOCAL_SOURCES: Final = ("self", "opt", "sls", "env", "param", "file")
@@ -29,19 +27,16 @@ def is_unresolved(value: object) -> bool:
     return isinstance(mark, list) and len(mark) == 2
 
 
-def dotenv_file(path: Path) -> dict[str, str]:
-    """Return the variables of a file such as `.env`. Of two equal names the last counts, as in the package dotenv."""
-    found = _DOTENV.findall(read_bytes(path).decode("utf-8-sig", "replace"))
-    return {name: double.replace("\\n", "\n") or single or bare.strip() for name, double, single, bare in found}
-
-
 class ServerlessVariables:
-    """A variable without a value raises `UnknownValueError`. `used` has the parameters that gave values."""
+    """A variable without a value raises `UnknownValueError`. `used` has the parameters that gave values.
+
+    `environment` is the source of `${env:NAME}`.
+    """
 
     def __init__(self, root: dict[str, Any], files: ProjectFiles, options: LoadOptions) -> None:
         self.used: set[str] = set()
         self._root, self._files, self._options = root, files, options
-        self._environment = dict(options.environment)
+        self.environment = dict(options.environment)
         self._work = WorkAllowance()
         self._active: list[str] = []
         self._copying: list[int] = []
@@ -54,11 +49,6 @@ class ServerlessVariables:
     @property
     def region(self) -> str:
         return self._options.region or as_text(self.at("provider", "region") or "us-east-1")
-
-    def read_dotenv(self, stage: str) -> None:
-        """The stage's file wins over `.env`, and the real environment over both."""
-        for path in filter(None, map(self._files.find, (f".env.{stage}", ".env"))):
-            self._environment = dotenv_file(path) | self._environment
 
     def at(self, *path: str) -> Any:
         """A value of the configuration, or None. Its members are not resolved yet."""
@@ -264,7 +254,7 @@ class ServerlessVariables:
             case "aws", "partition":
                 return "aws"
             case "env", _:
-                return self._environment.get(address)
+                return self.environment.get(address)
             case "param", _:
                 return self._parameter(address)
             case "file", _:
