@@ -13,6 +13,7 @@ import shlex
 import statistics
 import subprocess
 import sys
+import sysconfig
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
@@ -28,6 +29,7 @@ from bench.harness.requests import ITEMS, QUERY_PARTITIONS, TOKEN, Requests, cre
 from bench.harness.server import cpu_seconds, exiting_on_sigterm, settle, started_cluster
 
 ROOT = Path(__file__).resolve().parents[1]
+PACKAGES = ("trizone", "router", "storagenode", "autoadmin")
 WARM_UP_S = 0.3
 INDEX = {"IndexName": "index", "KeySchema": create_table("")["KeySchema"], "Projection": {"ProjectionType": "ALL"}}
 
@@ -153,6 +155,17 @@ def checked_out(commit: str, folder: Path, parser: argparse.ArgumentParser) -> P
     return folder
 
 
+def build(source: Path) -> Path:
+    """Compile a commit's files to bytecode, and its C extension if this checkout has its own built."""
+    subprocess.run([sys.executable, "-m", "compileall", "-q", *PACKAGES], cwd=source, check=True)
+    extension = source / "trizone/dynamo/_item_scan.c"
+    if extension.exists() and any(ROOT.glob("trizone/dynamo/_item_scan*.so")):
+        flags = [*shlex.split(sysconfig.get_config_var("CFLAGS")), "-fPIC", f"-I{sysconfig.get_path('include')}"]
+        linker = shlex.split(sysconfig.get_config_var("LDSHARED"))
+        subprocess.run([*linker, *flags, extension, "-o", extension.with_suffix(".abi3.so")], check=True)
+    return source
+
+
 def add_options(parser: argparse.ArgumentParser, workloads: list[str]) -> None:
     """The options that shape the load. `workloads` are the default ones."""
     parser.add_argument("--workloads", nargs="+", choices=[*WORKLOADS, *TABLE_WORKLOADS], default=workloads)
@@ -185,7 +198,7 @@ def main() -> None:
         parser.add_argument(f"--{side}", default="", metavar="FLAGS", help=f"flags of trizone up for the {side} side")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="trizone-pairs-") as folder:
-        compare(checked_out(options.commit, Path(folder), parser), options)
+        compare(build(checked_out(options.commit, Path(folder), parser)), options)
 
 
 if __name__ == "__main__":

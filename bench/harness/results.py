@@ -50,8 +50,8 @@ class Results:
         return "\n".join(
             (
                 f"Medians of {count} rounds, with the {spread}.\n",
-                _table(self.unit, first, figures),
-                _table(f"ratio of {self.unit}", map(" / ".join, pairs), ratios),
+                markdown_table(self.unit, first, figures),
+                markdown_table(f"ratio of {self.unit}", map(" / ".join, pairs), ratios),
                 *(f"{warning}\n" for warning in self.warnings),
             )
         )
@@ -102,7 +102,8 @@ def _number(value: float) -> str:
     return f"{value:,.{0 if value >= 100 else 1 if value >= 10 else 2}f}"
 
 
-def _table(corner: str, columns: Iterable[str], rows: Mapping[str, Sequence[str]]) -> str:
+def markdown_table(corner: str, columns: Iterable[str], rows: Mapping[str, Sequence[str]]) -> str:
+    """Return a table whose `rows` are named in the first column."""
     names = list(columns)
     lines = [(corner, *names), ("---", *["--:"] * len(names)), *((name, *cells) for name, cells in rows.items())]
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)

@@ -158,7 +158,9 @@ def test_workloads_with_their_own_table_succeed(name: str, trizone: str, monkeyp
     assert (measured.errors, len(measured.latencies)) == (0, 20)
 
 
-@pytest.mark.parametrize("program", ["__main__", "gigabytes.__main__", "overload", "pairs", "peers"])
+@pytest.mark.parametrize(
+    "program", ["__main__", "gigabytes.__main__", "latency.__main__", "overload", "pairs", "peers"]
+)
 def test_a_program_gives_sigterm_back(program: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "argv", ["bench", "--help"])
     before = signal.getsignal(signal.SIGTERM)
