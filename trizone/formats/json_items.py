@@ -22,7 +22,7 @@ from trizone.formats.rows import (
     error_row,
     is_change,
 )
-from trizone.formats.sdk_values import mixed_values, standard_value, tagged_objects
+from trizone.formats.sdk_values import LEFT_OUT, mixed_values, standard_value, tagged_objects, without_nulls
 from trizone.formats.streams import is_decoded
 
 TAGGED: Final = "tagged-json"
@@ -64,7 +64,7 @@ class JsonItems:
             return FileRow(line, error=NOT_AN_OBJECT, malformed=True)
         member = ""
         if is_change(value):
-            member = "NewImage" if "NewImage" in value else "Keys"
+            member = "Keys" if value.get("NewImage") is None else "NewImage"
         elif value.keys() == {"Item"} and type(value["Item"]) is dict:
             member = "Item"
         item, key = value[member] if member else value, "".join(self.options.keys[:1])
@@ -122,9 +122,10 @@ class JsonItems:
     def _standard(self, line: int, item: dict[str, Any]) -> dict[str, Any]:
         standard = {}
         for name, value in item.items():
-            repairs: set[str] = set()
+            repairs = {LEFT_OUT} if value is None else set()
             try:
-                standard[name] = standard_value(value, repairs)
+                if value is not None:
+                    standard[name] = standard_value(value, repairs)
             except ValueError as error:
                 raise ValueError(f"{error} (in {name[:200]!r})") from None
             for repair in sorted(repairs):
@@ -136,8 +137,16 @@ class JsonItems:
         if type(item) is not dict:
             return False
         key = item.get(self.options.keys[0]) if self.options.keys else None
+        if key is None and None in item.values():
+            present = without_nulls(item)
+            return _is_valid({name: each for name, each in present.items() if not _is_nested(each)}) and bool(present)
         values = item.values() if key is None else (key,)
         return all(type(each) is dict and "$B" not in each and each.get("type") != "Buffer" for each in values)
+
+
+def _is_nested(value: Any) -> bool:
+    """Return whether it has the form of a typed map or list, whose content may have nulls too."""
+    return type(value) is dict and list(without_nulls(value)) in (["M"], ["L"])
 
 
 def _is_valid(item: object) -> bool:

@@ -1,7 +1,7 @@
 """Attribute values as programs save the objects of an SDK. Pure.
 
 Java, Ruby and Data Pipeline spell the tags in other cases, Go and .NET fill the unused ones with null or with empty
-values, and JavaScript and Python write bytes in their own ways.
+values, and JavaScript and Python write bytes in their own ways. DuckDB writes null for what an item lacks.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ _MISPLACED_TYPE: Final = "A typed value is inside one that lacks its type; put e
 _SET_TAGS: Final = {"String": "$SS", "Number": "$NS", "Binary": "$BS"}
 
 PLAIN: Final = "has values without a type inside an L or M, which are read as plain JSON"
+LEFT_OUT: Final = "has null in place of a typed value, as DuckDB writes for what an item lacks; such nulls are left out"
 WRAPPED_TWICE: Final = 'has a map that is wrapped twice, as {"M": {"M": …}}, which is read as one map'
 
 
@@ -33,7 +34,8 @@ def standard_value(value: Any, repairs: set[str]) -> Any:
     """DynamoDB JSON, not validated yet. What has no known form stays as it is. Raises ValueError.
 
     NoSQL Workbench allows plain values in a typed list or map. They are converted, and `repairs` gets `PLAIN`.
-    Some of its models wrap a map twice, for which it gets `WRAPPED_TWICE`.
+    Some of its models wrap a map twice, for which it gets `WRAPPED_TWICE`. A map without plain values loses its nulls,
+    for which it gets `LEFT_OUT`.
     """
     if type(value) is not dict:
         return value
@@ -102,7 +104,16 @@ def _has_typed_value(value: Any) -> bool:
     return type(value) is list and any(map(_has_typed_value, value))
 
 
+def without_nulls(members: dict[str, Any]) -> dict[str, Any]:
+    """Return the members that are not null."""
+    return {name: each for name, each in members.items() if each is not None}
+
+
 def _map(members: dict[str, Any], repairs: set[str]) -> dict[str, Any]:
+    present = without_nulls(members)
+    if len(present) < len(members) and all(type(each) is dict and _is_union(each) for each in present.values()):
+        repairs.add(LEFT_OUT)
+        return {name: standard_value(each, repairs) for name, each in present.items()}
     inner = members.get("M") if len(members) == 1 else None
     if type(inner) is dict and not _is_union(inner) and (not inner or _has_typed_value(inner)):
         repairs.add(WRAPPED_TWICE)

@@ -267,3 +267,27 @@ def test_a_table_name_of_null_names_no_table():
     stream = {"eventName": "INSERT", "dynamodb": {"Keys": KEY, "NewImage": KEY}, "eventSourceARN": None}
     for record in ({"TableName": None, "Item": KEY}, {"Put": {"TableName": None, "Item": KEY}}, stream):
         assert [(row.item, row.table) for row in rows(record)[0]] == [(KEY, "")]
+
+
+@pytest.mark.parametrize("keys", [("id",), ()])
+@pytest.mark.parametrize("wrap", [lambda item: {"Item": item}, lambda item: item], ids=["export", "bare"])
+def test_the_nulls_of_duckdb_stand_for_missing_attributes(wrap, keys):
+    sizes = {"M": {"low": None, "high": {"N": "9", "S": None}, "none": {"M": {"low": None}}}}
+    written = [KEY | {"colour": None, "sizes": sizes}, KEY | {"colour": {"NULL": True}, "sizes": None}]
+    found, findings = rows("\n".join(json.dumps(wrap(each)) for each in written), keys=keys)
+    assert [row.error or row.item for row in found] == [
+        KEY | {"sizes": {"M": {"high": {"N": "9"}, "none": {"M": {}}}}},
+        KEY | {"colour": {"NULL": True}},
+    ]
+    assert [(line, "DuckDB" in text) for line, text in findings.notes.values()] == [(1, True)]
+
+
+def test_null_is_a_value_among_plain_ones_and_a_missing_image_in_a_change():
+    change = {"Metadata": {}, "Keys": KEY, "OldImage": TYPED, "NewImage": None}
+    lines = [{"id": "a", "b": None}, KEY | {"b": {"M": {"c": None, "d": "e"}}}, change]
+    found, _ = rows("\n".join(map(json.dumps, lines)))
+    assert [(row.item, row.deleted) for row in found] == [
+        (KEY | {"b": {"NULL": True}}, False),
+        (KEY | {"b": {"M": {"c": {"NULL": True}, "d": {"S": "e"}}}}, False),
+        (KEY, True),
+    ]
