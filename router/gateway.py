@@ -27,13 +27,13 @@ from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
 from trizone.cluster.security.sigv4 import Request, access_key
 from trizone.dynamo.checksum import crc32
-from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation, validation
+from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation
 from trizone.dynamo.table import Table
 from trizone.router.access.permissions import Arns
 from trizone.router.admin.call_tap import CallTap
 from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory
-from trizone.router.admin.routes import AdminRoute
+from trizone.router.admin.routes import AdminRoute, check_body_size
 from trizone.router.api import Api, Operation, Planner, operations_by_name, operations_by_target
 from trizone.router.context import RequestContext
 from trizone.router.http.messages import HttpRequest, HttpResponse, Respond, may_be_retry, plain_response, with_reason
@@ -236,8 +236,7 @@ class Gateway:
                 request = Request(received.method, received.target, received.headers, received.body)
                 caller = self.guard.authenticate(request, received.address, received.secure)
                 self.guard.require_admin(caller, route.action)
-            if len(received.body) > route.body_max:
-                raise validation(f"A request to {route.path} has at most {route.body_max:,} bytes")
+            check_body_size(received, route.path, route.body_max)
             answer = HttpResponse(200, await route.serve(received), received.request_id)
             status, outcome = 200, ""
         except ApiError as error:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from trizone.cluster.monitoring.audit import AdminChange
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, validation
 from trizone.router.admin.changes import route_change
 from trizone.router.http.messages import HttpRequest
+
+ROUTE_BODY_MAX: Final = 64 << 10
 
 
 class AdminRoute(NamedTuple):
@@ -23,7 +25,7 @@ class AdminRoute(NamedTuple):
     is_prefix: bool = False
     methods: tuple[bytes, ...] = (b"GET",)
     action: str = ""
-    body_max: int = 64 << 10
+    body_max: int = ROUTE_BODY_MAX
     change_of: Callable[[HttpRequest], AdminChange | None] = route_change
 
     def matches(self, request: HttpRequest) -> bool:
@@ -39,6 +41,12 @@ class AdminRoute(NamedTuple):
             return await self.serve(request)
 
         return self._replace(serve=serve)
+
+
+def check_body_size(request: HttpRequest, path: str, body_max: int = ROUTE_BODY_MAX) -> None:
+    """Raise ApiError if a request to the route at `path` is too large."""
+    if len(request.body) > body_max:
+        raise validation(f"A request to {path} has at most {body_max:,} bytes")
 
 
 def refuse_web_pages(request: HttpRequest, action: str) -> None:

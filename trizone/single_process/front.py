@@ -23,7 +23,7 @@ from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import ApiError, internal, unavailable, validation
 from trizone.router.admin.request_audit import RequestAudit
-from trizone.router.admin.routes import refuse_web_pages
+from trizone.router.admin.routes import check_body_size, refuse_web_pages
 from trizone.router.http.cross_origin import CrossOrigin
 from trizone.router.http.limits import Limits
 from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
@@ -101,6 +101,7 @@ class Front:
             if request.target.startswith(_GUARDED):
                 self._guard(request)
             if request.target.startswith(_ROUTES):
+                check_body_size(request, f"{RESET_PATH} or {CLOCK_PATH}")
                 if self._changes >= CHANGES_MAX:
                     raise unavailable("Too many resets and advances of the clock are waiting")
                 request.leave_intake()

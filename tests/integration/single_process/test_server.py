@@ -194,6 +194,9 @@ async def test_the_clusters_are_bounded_and_a_reset_frees_their_places(monkeypat
         ("PUT", "/trizone/clock", b'{"seconds": -1}', {}, "only forward"),
         ("PUT", "/trizone/clock", b'{"seconds": 1e300}', {}, "50 years"),
         ("PUT", "/trizone/clock", b"\xff", {}, "not valid"),
+        pytest.param("PUT", "/trizone/reset", b" " * 65_535 + b"{}", {}, "65,536 bytes", id="large reset"),
+        pytest.param("POST", "/trizone/clock", b" " * 65_537, {}, "65,536 bytes", id="large clock"),
+        pytest.param("PUT", "/trizone/faults", b" " * 65_537, {}, "65,536 bytes", id="large fault"),
         ("GET", "/region/../", None, {}, "not the name of a region"),
     ],
 )
