@@ -235,7 +235,12 @@ class Router:
         if mode == "off":
             return None
         credentials = Credentials(
-            lambda: self.catalog.topology.users, keyring, known_keys, clock.signing_time, self._settings.account_id
+            lambda: self.catalog.topology.users,
+            keyring,
+            known_keys,
+            clock.signing_time,
+            self._settings.account_id,
+            rules_in_force(is_strict=self._settings.strict),
         )
         return Guard(mode, credentials, self._settings.region, clock.signing_time, lambda: self.catalog.topology)
 

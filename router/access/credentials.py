@@ -14,9 +14,10 @@ from trizone.cluster.catalog.topology import CatalogUser
 from trizone.cluster.security.secrets import TOKEN_PREFIX, Keyring, SecretError, Session, open_session
 from trizone.cluster.security.sigv4 import expired_token, unrecognized
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
-from trizone.dynamo.access.policy import Statement, condition_keys, policy_of
+from trizone.dynamo.access.policy import Policy, Statement, condition_keys, policy_of
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.strict import StrictRule
 
 SESSIONS_MAX = 1_024
 APPLICABLE_MAX = 4_096
@@ -53,6 +54,13 @@ def principal_context(name: str, account_id: str) -> dict[str, tuple[str, ...]]:
     }
 
 
+def in_force(policy: Policy, strict_rules: frozenset[StrictRule]) -> Policy:
+    """Return a policy as a cluster with these rules reads it."""
+    if StrictRule.VARIABLE_WITHOUT_VERSION in strict_rules:
+        return tuple(statement.as_in_iam() for statement in policy)
+    return policy
+
+
 @dataclass(slots=True, eq=False)
 class Account:
     """A user prepared for authorization. `arn` is the user's ARN, and `context` has the user's condition keys."""
@@ -63,6 +71,7 @@ class Account:
     account_id: str
     created: float = 0.0
     """0 for a user of the credentials file."""
+    strict_rules: frozenset[StrictRule] = frozenset()
     arn: str = ""
     context: dict[str, tuple[str, ...]] = field(default_factory=dict)
     cached_allows: set[tuple[str, str, str | None]] = field(default_factory=set)
@@ -72,7 +81,9 @@ class Account:
     def __post_init__(self) -> None:
         self.context = principal_context(self.name, self.account_id)
         (self.arn,) = self.context["aws:principalarn"]
-        self.statements = tuple(statement.bound(self.context) for statement in self.statements)
+        self.statements = tuple(
+            statement.bound(self.context) for statement in in_force(self.statements, self.strict_rules)
+        )
 
     def applicable(self, action: str, resource: str) -> Applicable:
         """The statements that match this action and resource, and their condition keys. Cached, since users repeat a
@@ -108,11 +119,13 @@ class Credentials:
         known: Iterable[KnownKey],
         wall: Callable[[], float],
         account_id: str = DEFAULT_ACCOUNT_ID,
+        strict_rules: frozenset[StrictRule] = frozenset(),
     ) -> None:
         self._users = users
         self._keyring = keyring
         self._known = tuple(known)
         self._account_id = account_id
+        self._strict_rules = strict_rules
         self._wall = wall
         self._of: Mapping[int, CatalogUser] | None = None
         self._keys: dict[str, Key] = {}
@@ -169,18 +182,18 @@ class Credentials:
         before = self._keys
         self._accounts, self._keys = {}, {}
         for record in users.values():
-            account = self._accounts[record.user.name] = _account(record.user, self._account_id)
+            account = self._accounts[record.user.name] = _account(record.user, self._account_id, self._strict_rules)
             for key in record.user.keys:
                 old = before.get(key.id)
                 secret = old.secret if old is not None and old.encrypted == key.secret else b""
                 self._keys[key.id] = Key(account, key.secret, secret, key.disabled)
         for known in self._known:  # the operator's file wins
-            account = _account(known.user, self._account_id)
+            account = _account(known.user, self._account_id, self._strict_rules)
             self._accounts[known.user.name] = account
             self._keys[known.id] = Key(account, b"", known.secret.encode())
 
 
-def _account(user: User, account_id: str) -> Account:
+def _account(user: User, account_id: str, strict_rules: frozenset[StrictRule]) -> Account:
     """The user with compiled policies. An unreadable policy, perhaps from a newer version, denies everything, because
     it may contain a Deny.
     """
@@ -191,4 +204,4 @@ def _account(user: User, account_id: str) -> Account:
     except ApiError as error:
         _log.error("user %s may do nothing: %s", user.name, error.message)
         statements = []
-    return Account(user.name, user.admin, tuple(statements), account_id, user.created)
+    return Account(user.name, user.admin, tuple(statements), account_id, user.created, strict_rules)

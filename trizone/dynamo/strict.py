@@ -43,6 +43,11 @@ class StrictRule(Enum):
         "`AccessDeniedException`",
         "stores it while `auth` is off",
     )
+    VARIABLE_WITHOUT_VERSION = (
+        "a variable in a policy whose `Version` is not `2012-10-17`",
+        "it is plain text",
+        "fills it in",
+    )
 
     # PartiQL
     PAGES_OF_TEN_READS = (

@@ -57,7 +57,7 @@ def tag_context(prefix: str, tags: Iterable[tuple[str, str]]) -> dict[str, tuple
 def unknown_keys(statement: Statement) -> list[str]:
     """Return the statement's condition keys and variables that Trizone has no values for.
 
-    No tag's key has a comma, which begins a variable's default value.
+    No tag's key has a comma, so a key with one is a variable whose default value lacks its quotes.
     """
     keys = condition_keys([statement]) - CONDITION_KEYS.keys()
     return sorted(key for key in keys if "," in key or not key.startswith((RESOURCE_TAG, REQUEST_TAG)))

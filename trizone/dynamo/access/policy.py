@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from functools import lru_cache
 from typing import Any
@@ -16,7 +16,7 @@ from typing import Any
 import orjson
 
 from trizone.dynamo.access.policy_conditions import Condition, ConditionError, Context, conditions_of
-from trizone.dynamo.access.wildcards import Glob, filled, glob, variables
+from trizone.dynamo.access.wildcards import Glob, filled, glob, variables, without_variables
 from trizone.dynamo.errors import ApiError, validation
 
 POLICY_SIZE_MAX = 20 * 1024
@@ -69,13 +69,17 @@ class Patterns:
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """One statement. `actions` are in lower case; `principals` is None in the policy of a user."""
+    """One statement. `actions` are in lower case; `principals` is None in the policy of a user.
+
+    It `is_current` if its policy has the Version in which IAM knows variables.
+    """
 
     deny: bool
     actions: Patterns
     resources: Patterns
     conditions: tuple[Condition, ...] = ()
     principals: tuple[str, ...] | None = None
+    is_current: bool = field(default=True, compare=False)
 
     def applies(self, action: str, resource: str, principal: Context) -> bool:
         """Whether the statement matches this action and resource, ignoring conditions."""
@@ -104,6 +108,13 @@ class Statement:
     def bound(self, principal: Context) -> Statement:
         """The statement with the principal's variables substituted."""
         return replace(self, conditions=tuple(condition.bound(principal) for condition in self.conditions))
+
+    def as_in_iam(self) -> Statement:
+        """Return the statement as IAM reads it, for which variables are plain text unless it `is_current`."""
+        if self.is_current:
+            return self
+        resources = replace(self.resources, texts=tuple(map(without_variables, self.resources.texts)))
+        return replace(self, resources=resources, conditions=tuple(each.literal() for each in self.conditions))
 
     def holds(self, context: Context) -> bool:
         """Whether the request fulfils the conditions."""
@@ -155,7 +166,8 @@ def policy_of(document: str, *, of_resource: bool = False) -> Policy:
     statements = [statements] if isinstance(statements, dict) else statements
     if len(statements) > STATEMENTS_MAX:
         raise _invalid(f"it has more than {STATEMENTS_MAX} statements")
-    return tuple(_statement(each, f"statement {number}", of_resource) for number, each in enumerate(statements, 1))
+    parsed = (_statement(each, f"statement {number}", of_resource) for number, each in enumerate(statements, 1))
+    return tuple(replace(each, is_current=content.get("Version") == VERSIONS[0]) for each in parsed)
 
 
 def _statement(content: Any, place: str, of_resource: bool) -> Statement:

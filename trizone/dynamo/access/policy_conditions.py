@@ -14,7 +14,7 @@ from decimal import Decimal, InvalidOperation
 from operator import eq, ge, gt, le, lt
 from typing import Any, Literal, TypeAlias
 
-from trizone.dynamo.access.wildcards import filled, glob, variables
+from trizone.dynamo.access.wildcards import filled, glob, variables, without_variables
 
 Quantifier: TypeAlias = Literal["", "ForAllValues", "ForAnyValue"]
 Context: TypeAlias = Mapping[str, tuple[str, ...]]
@@ -138,9 +138,19 @@ class Condition:
 
     def bound(self, context: Context) -> Condition:
         """The condition with the variables in `context` substituted, for reuse by requests with that context."""
-        wild = self.operator in _WILD
-        known = tuple(filled(each, context, wild=wild) or each for each in self.wanted)
+        known = tuple(self._bound_value(each, context) for each in self.wanted)
         return self if known == self.wanted else replace(self, wanted=known)
+
+    def _bound_value(self, wanted: str, context: Context) -> str:
+        """A request may have a value in place of a default, and fills in the result again. So such values stay."""
+        if not context.keys() >= set(variables(wanted)):
+            return wanted
+        text = filled(wanted, context, wild=self.operator in _WILD)
+        return text if text and "${" not in text else wanted
+
+    def literal(self) -> Condition:
+        """Return the condition in which variables are plain text."""
+        return replace(self, wanted=tuple(map(without_variables, self.wanted)), keys=frozenset({self.key}))
 
 
 def conditions_of(document: Any) -> tuple[Condition, ...]:

@@ -1,5 +1,7 @@
 """Patterns of policies: `*` for any text, `?` for one character, `${name}` for a value of the request.
 
+`${name, 'text'}` gives the text if the request lacks that value.
+
 Matching time is proportional to text and pattern, even for a hostile pattern. Each part between stars takes its first
 match, so there is no backtracking.
 """
@@ -12,6 +14,7 @@ from functools import lru_cache
 
 _VARIABLE = re.compile(r"\$\{([^}]*)\}")
 _LITERALS = {"*": "*", "?": "?", "$": "$"}
+_USER_TAG = "aws:principaltag/"
 _MARK = "\0"
 """Escapes the next character of a pattern. Policy text never contains it."""
 
@@ -97,13 +100,26 @@ def glob(pattern: str) -> Glob:
 
 
 def variables(pattern: str) -> list[str]:
-    """The names of its variables, in lower case."""
-    return [name.lower() for name in _VARIABLE.findall(pattern) if name not in _LITERALS]
+    """The names of its variables, in lower case. Users have no tags, so such a tag with a default is a constant."""
+    found = (_name_and_default(each) for each in _VARIABLE.findall(pattern) if each not in _LITERALS)
+    return [name for name, default in found if default is None or not name.startswith(_USER_TAG)]
+
+
+def _name_and_default(variable: str) -> tuple[str, str | None]:
+    name, _, default = (each.strip() for each in variable.partition(","))
+    if len(default) > 1 and default[0] == default[-1] == "'":
+        return name.lower(), default[1:-1]
+    return variable.lower(), None
+
+
+def without_variables(pattern: str) -> str:
+    """Return the pattern in which what looks like a variable stands for itself."""
+    return pattern.replace("${", "${$}{")
 
 
 def filled(pattern: str, values: Mapping[str, tuple[str, ...]], *, wild: bool = True) -> str | None:
     """Substitute the variables as literals, so that stars in their values are not wildcards. Returns None unless each
-    has exactly one value. With `wild` False the result is plain text.
+    has exactly one value or else a default. With `wild` False the result is plain text.
     """
     if "${" not in pattern:
         return pattern
@@ -113,7 +129,8 @@ def filled(pattern: str, values: Mapping[str, tuple[str, ...]], *, wild: bool = 
         nonlocal missing
         text = _LITERALS.get(found[1])
         if text is None:
-            several = values.get(found[1].lower(), ())
+            name, default = _name_and_default(found[1])
+            several = values.get(name) or (() if default is None else (default,))
             if len(several) != 1:
                 missing = True
                 return ""

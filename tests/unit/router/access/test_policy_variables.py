@@ -1,0 +1,61 @@
+"""Default values of policy variables, and variables in old policies. Source: IAM's pages on variables and Version."""
+
+import json
+
+import pytest
+
+from tests.support.samples.access import ORDERS, PREFIX, account, allow, deny, may, topology
+from tests.support.signing import ACCESS_KEY, NOW, SECRET
+from tests.support.strict import both_positions
+from trizone.dynamo.access.user import User
+from trizone.dynamo.strict import StrictRule, rules_in_force
+from trizone.router.access.credentials import Credentials, KnownKey
+
+OWN_ITEMS = allow(StringEquals={"dynamodb:LeadingKeys": "${aws:username}"})
+
+
+def may_get(who, key, **members):
+    return may(
+        who, "GetItem", {"TableName": "Orders", "Key": {"pk": {"S": key}, "sk": {"S": "1"}}}, topology(**members)
+    )
+
+
+def account_with(document, strict):
+    known = KnownKey(User("ada", 0.0, False, (), {"p": json.dumps(document)}), ACCESS_KEY, SECRET)
+    credentials = Credentials(dict, None, [known], lambda: NOW, strict_rules=rules_in_force(is_strict=strict))
+    return credentials.find(ACCESS_KEY, "").account
+
+
+@pytest.mark.parametrize(
+    ("variable", "tags", "key"),
+    [
+        ("${aws:username, 'guest'}", {}, "ada"),
+        ("${aws:PrincipalTag/desk, 'Front, left'}", {}, "Front, left"),
+        ("${aws:ResourceTag/owner,'guest'}", {}, "guest"),
+        ("${aws:ResourceTag/owner, 'guest'}", {"owner": "eve"}, "eve"),
+        ("${aws:username}${aws:ResourceTag/suffix, ''}", {}, "ada"),
+        ("${aws:ResourceTag/owner, '*'}", {}, "*"),
+        ("${$}{aws:username}", {}, "${aws:username}"),
+    ],
+)
+def test_a_default_counts_only_if_the_request_lacks_the_value(variable, tags, key):
+    who = account(allow(StringLike={"dynamodb:LeadingKeys": variable}))
+    assert {each for each in (key, "guest", "ada") if may_get(who, each, tags=tags)} == {key}
+
+
+def test_a_default_works_in_a_negation_and_in_a_resource():
+    who = account(allow(StringNotEquals={"aws:ResourceTag/stage": "${aws:PrincipalTag/avoids, 'live'}"}))
+    assert [may_get(who, "a", tags={"stage": stage}) for stage in ("live", "lab")] == [False, True]
+    assert not may_get(account(allow(), deny(resource=PREFIX + "${aws:PrincipalTag/table, 'Orders'}")), "a")
+
+
+@both_positions(StrictRule.VARIABLE_WITHOUT_VERSION)
+@pytest.mark.parametrize("head", [{}, {"Version": "2008-10-17"}, {"Version": "2012-10-17"}])
+def test_variables_need_the_current_version_only_if_strict(head, strict):
+    is_literal = strict and head.get("Version") != "2012-10-17"
+    who = account_with(head | {"Statement": OWN_ITEMS}, strict)
+    assert (may_get(who, "ada"), may_get(who, "${aws:username}")) == (not is_literal, is_literal)
+    in_account = allow(resource=ORDERS.replace("000000000000", "${aws:PrincipalAccount}"))
+    assert may_get(account_with(head | {"Statement": in_account}, strict), "ada") == (not is_literal)
+    of_table = json.dumps(head | {"Statement": OWN_ITEMS | {"Principal": "*"}})
+    assert may_get(account_with({"Statement": []}, strict), "ada", resource_policy=of_table) == (not is_literal)
