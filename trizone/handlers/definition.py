@@ -145,7 +145,9 @@ def _runtime_of(name: str, folder: Path) -> Runtime | None:
 
 
 def _is_package(name: str, folder: Path) -> bool:
-    """Return whether Node's `require` finds the handler's module as a folder, which Lambda allows."""
+    """Return whether Node's `require` finds the handler's module as a folder or without a suffix, as on Lambda."""
+    if os.path.isfile(folder / node_module(name)):
+        return True
     places = (folder / node_module(name), folder / "node_modules" / node_module(name))
     return any(os.path.isfile(place / each) for place in places for each in ("index.js", "package.json"))
 

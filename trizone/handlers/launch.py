@@ -10,13 +10,15 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
+from typing import Any, Final
 
 from trizone.dynamo.strict import StrictRule
 from trizone.handlers.definition import Handler
 from trizone.handlers.layers import merge_layers, module_folders, relocated
-from trizone.handlers.python_runner import SETTINGS_VARIABLE
+from trizone.handlers.python_runner import SETTINGS_VARIABLE, in_code
 from trizone.handlers.sources import choose_code
+
+_SEARCH_PATHS: Final = frozenset(("PATH", "NODE_PATH", "PYTHONPATH"))
 
 
 class Launch:
@@ -37,11 +39,15 @@ class Launch:
             "refusesCallbacks": StrictRule.CALLBACK_ON_NODE_24 in handler.strict_rules,
             "waitsForKept": StrictRule.KEPT_OPEN_AFTER_CALLBACK in handler.strict_rules,
         }
+        for name in self.environment.keys() & _SEARCH_PATHS:
+            self._set_paths(
+                name, *(in_code(each, str(code.folder)) for each in self.environment[name].split(os.pathsep))
+            )
         if handler.layers:
             merge_layers(handler.layers, opt := self._path("opt"))
             layered, settings["opt"] = module_folders(opt, handler.runtime, handler.lambda_runtime), str(opt)
             settings["layers"] = [os.path.realpath(each.folder) for each in handler.layers]
-            for name in self.environment.keys() & {"PATH", "NODE_PATH", "PYTHONPATH"}:
+            for name in self.environment.keys() & _SEARCH_PATHS:
                 self._set_paths(name, *(relocated(each, opt) for each in self.environment[name].split(os.pathsep)))
             self._set_paths("PATH", self.environment.get("PATH", os.defpath), str(opt / "bin"))
         if code.entry:
@@ -52,8 +58,10 @@ class Launch:
                 "options": handler.build.options or {},
                 "folder": str(self._path("")),
             }
-        if handler.runtime == "node" and (layered or libraries):
-            self._set_paths("NODE_PATH", *layered, self.environment.get("NODE_PATH", ""), *libraries)
+        if handler.runtime == "node":
+            # Lambda's default NODE_PATH ends with the code's root, and a function's own replaces the default.
+            root = "" if "NODE_PATH" in handler.variables else str(code.folder)
+            self._set_paths("NODE_PATH", *layered, self.environment.get("NODE_PATH", ""), *libraries, root)
         self.environment[SETTINGS_VARIABLE] = json.dumps({**settings, "layered": layered, "libraries": libraries})
 
     def bundled_files(self) -> list[str]:

@@ -103,7 +103,9 @@ export function isMistakenForModule(file) {
 }
 
 export function installPaths(settings) {
-  const folders = (process.env.NODE_PATH ?? "").split(path.delimiter).filter((folder) => existsSync(folder));
+  // The code's root is for `require`, which reads NODE_PATH by itself.
+  const isSearched = (folder) => existsSync(folder) && fs.realpathSync(folder) !== process.cwd();
+  const folders = (process.env.NODE_PATH ?? "").split(path.delimiter).filter(isSearched);
   const data = { ...settings, roots: [process.cwd(), ...(settings.layers ?? [])], searched: folders };
   initialize(data);
   const loadScript = Module._extensions[".js"];

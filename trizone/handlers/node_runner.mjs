@@ -81,10 +81,19 @@ async function exportsOf(file) {
   return [module, require.cache[fs.realpathSync(file)]?.exports];
 }
 
+// Lambda first requires a file or folder that has exactly the module's name.
+function requiredFile(start) {
+  try {
+    return fs.existsSync(start) ? require.resolve(start) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 async function loadModule(stem) {
   const start = relocated(path.resolve(path.dirname(env._HANDLER), stem));
   const file = [".js", ".mjs", ".cjs"].map((suffix) => start + suffix).find((each) => fs.existsSync(each));
-  if (!settings.bundle) return exportsOf(file ?? require.resolve(fs.existsSync(start) ? start : stem));
+  if (!settings.bundle) return exportsOf(requiredFile(start) ?? file ?? require.resolve(stem));
   const { entry, options, typescript } = settings.bundle;
   if (typescript) return [requireSource(settings.bundle)];
   if (entry === file && !options.define && !options.alias && !options.inject) {

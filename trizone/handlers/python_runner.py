@@ -16,6 +16,7 @@ import json
 import locale
 import logging
 import os
+import site
 import socket
 import sys
 import time
@@ -26,6 +27,10 @@ from typing import Any
 
 SETTINGS_VARIABLE = "_TRIZONE_RUNNER"
 """Has the JSON that tells this program, or that for Node, where the layers and libraries are."""
+TASK_ROOT = "/var/task"
+
+_TEXT_LOG = "[%(levelname)s]\t%(asctime)s.%(msecs)03dZ\t%(aws_request_id)s\t%(message)s"
+_USUAL_FIELDS = {*vars(logging.makeLogRecord({})), "aws_request_id", "tenant_id"}
 
 
 class Context:
@@ -63,6 +68,56 @@ def result_json(result: object) -> bytes:
         raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
 
     return result if isinstance(result, bytes) else json.dumps(result, default=plain).encode()
+
+
+def in_code(path: str, root: str) -> str:
+    """Return where a path of Lambda's /var/task is, if the code is in `root`. Other paths stay as they are."""
+    return root + path[len(TASK_ROOT) :] if f"{path}/".startswith(f"{TASK_ROOT}/") else path
+
+
+class _RequestIdFilter(logging.Filter):
+    """Adds the attributes that a handler's own log formats may name."""
+
+    request_id = ""
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        record.aws_request_id, record.tenant_id = self.request_id, None
+        return True
+
+
+class _JsonLogFormatter(logging.Formatter):
+    """Writes Lambda's log format JSON, with a member for each attribute from `extra`."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        fields: dict[str, object] = {
+            "timestamp": self.formatTime(record, "%Y-%m-%dT%H:%M:%SZ"),
+            "level": logging.getLevelName(min(record.levelno // 10 * 10, logging.CRITICAL)),
+            "message": record.getMessage(),
+            "logger": record.name,
+            "requestId": getattr(record, "aws_request_id", None),
+        }
+        if record.exc_info and record.exc_info[0]:
+            kind, error, trace = record.exc_info
+            fields.update(stackTrace=traceback.format_tb(trace), errorType=kind.__name__, errorMessage=str(error))
+            fields["location"] = f"{record.pathname}:{record.funcName}:{record.lineno}"
+        for name, value in vars(record).items():
+            if name not in _USUAL_FIELDS:
+                fields.setdefault(name, value)
+        return json.dumps({name: value for name, value in fields.items() if value is not None}, ensure_ascii=False)
+
+
+def _set_up_logging() -> _RequestIdFilter:
+    """Give the root logger the handler and level that it has on Lambda, and return that handler's filter."""
+    logging.Formatter.converter = time.gmtime
+    is_json = os.environ.get("AWS_LAMBDA_LOG_FORMAT", "").upper() == "JSON"
+    handler, request_ids = logging.StreamHandler(sys.stdout), _RequestIdFilter()
+    handler.setFormatter(_JsonLogFormatter() if is_json else logging.Formatter(_TEXT_LOG, "%Y-%m-%dT%H:%M:%S"))
+    handler.addFilter(request_ids)
+    logging.root.addHandler(handler)
+    name = os.environ.get("AWS_LAMBDA_LOG_LEVEL", "").upper()
+    if isinstance(level := logging.getLevelName("DEBUG" if name == "TRACE" else name), int):
+        logging.root.setLevel(level)
+    return request_ids
 
 
 class _RuntimeApi:
@@ -117,11 +172,12 @@ def _load(api: _RuntimeApi, name: str) -> Callable[[Any, Context], object]:
 
 
 def _serve(api: _RuntimeApi, name: str) -> None:
-    logging.basicConfig(stream=sys.stdout, format="[%(levelname)s] %(message)s")  # handlers only set the level
+    request_ids = _set_up_logging()
     handler = _load(api, name)
     while True:
         headers, event = api.request("invocation/next")
         request_id, deadline_ms = headers["Lambda-Runtime-Aws-Request-Id"], int(headers["Lambda-Runtime-Deadline-Ms"])
+        request_ids.request_id = request_id
         context = Context(headers["Lambda-Runtime-Invoked-Function-Arn"], request_id, deadline_ms)
         context.memory_limit_in_mb = os.environ.get("AWS_LAMBDA_FUNCTION_MEMORY_SIZE", "")
         context.log_stream_name = os.environ.get("AWS_LAMBDA_LOG_STREAM_NAME", "")
@@ -148,9 +204,21 @@ class _Relocating:
         return self._function(*map(self._relocated, arguments[:1]), *arguments[1:], **options)
 
 
+def _relocate_imports(relocated: Callable[[str], str]) -> None:
+    """Let an entry of `sys.path` stand for the folder that `relocated` gives."""
+    folder_hook = sys.path_hooks[-1]
+
+    def finder(path: str) -> Any:
+        if relocated(path) == path:
+            raise ImportError(path)
+        return folder_hook(relocated(path))
+
+    sys.path_hooks.insert(0, finder)
+
+
 def _mount_layers(opt: str) -> None:
     """Let imports, file functions and subprocess find the content of the folder `opt` under /opt."""
-    names, hooks, access = {"", *os.listdir(opt)}, list(sys.path_hooks), os.access
+    names, access = {"", *os.listdir(opt)}, os.access
 
     def relocated(path: Any) -> Any:
         text = os.fspath(path) if isinstance(path, os.PathLike) else path
@@ -158,12 +226,7 @@ def _mount_layers(opt: str) -> None:
         # The interpreter itself may be in the machine's /opt/python.
         return opt + text[4:] if is_theirs and (access(opt + text[4:], os.F_OK) or not access(text, os.F_OK)) else path
 
-    def finder(path: str) -> Any:
-        if relocated(path) == path:
-            raise ImportError(path)
-        return hooks[-1](relocated(path))  # the hook for folders
-
-    sys.path_hooks.insert(0, finder)
+    _relocate_imports(relocated)
     for owner, name in [(builtins, "open"), (io, "open")] + [
         (os, each) for each in ("access", "listdir", "lstat", "open", "scandir", "stat")
     ]:
@@ -223,6 +286,10 @@ def main() -> None:
     sys.path += [*settings["libraries"], *foreign]
     if "opt" in settings:
         _mount_layers(settings["opt"])
+    if not os.path.isdir(TASK_ROOT):
+        _relocate_imports(functools.partial(in_code, root=os.getcwd()))
+    for folder in (os.getcwd(), *layered):
+        site.addsitedir(folder)  # for its .pth files
     if aws := _aws_client(api):
         aws.main([sys.argv[0], name])
     else:

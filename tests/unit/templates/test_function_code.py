@@ -206,3 +206,12 @@ def test_a_service_that_is_a_program_gets_a_command_that_needs_no_account(tmp_pa
     write_files(tmp_path, {name: ""})
     with pytest.raises(TemplateError, match=f"`{program} -p -e .*{name}.* > printed.json`"):
         load(tmp_path)
+
+
+def test_a_functions_log_settings_become_the_runtimes_variables(tmp_path):
+    template = sam_template(Watch=sam_function()) | {"Globals": {"Function": {"LoggingConfig": {"LogFormat": "JSON"}}}}
+    service = serverless_service({"handler": "app.handler", "logs": {"applicationLogLevel": "WARN"}})
+    service["provider"]["logs"] = {"lambda": {"logFormat": "JSON"}}
+    for name, content, level in (("template.json", template, "INFO"), ("serverless.json", service, "WARN")):
+        handler, _, _ = read(tmp_path / level, {name: content})
+        assert handler.environment == {"AWS_LAMBDA_LOG_FORMAT": "JSON", "AWS_LAMBDA_LOG_LEVEL": level}

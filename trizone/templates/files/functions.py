@@ -99,7 +99,7 @@ class _FunctionReader:
             handler,
             kind,
             float(timeout),
-            self._environment(),
+            self._log_variables() | self._environment(),
             code,
             triggers,
             runtime,
@@ -112,6 +112,14 @@ class _FunctionReader:
         with suppress(TemplateError, ValueError):  # the handler is only told of it
             return int(as_text(self._code.value("MemorySize") or DEFAULT_MEMORY_MB))
         return DEFAULT_MEMORY_MB
+
+    def _log_variables(self) -> dict[str, str]:
+        """Return the variables by which Lambda passes `LoggingConfig` to the runtime."""
+        with suppress(TemplateError):
+            if self._code.value("LoggingConfig", "LogFormat") == "JSON":
+                level = self._code.value("LoggingConfig", "ApplicationLogLevel") or "INFO"
+                return {"AWS_LAMBDA_LOG_FORMAT": "JSON", "AWS_LAMBDA_LOG_LEVEL": as_text(level)}
+        return {}
 
     def _error(self, reason: str, *path: str) -> TemplateError:
         return self._template.error(reason, self._logical_id, *path)

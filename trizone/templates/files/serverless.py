@@ -243,7 +243,12 @@ class _ServiceCompiler:
             paths[f"{_id_prefix(name)}LambdaLayer"] = path if isinstance(path, str) else None
         custom = {name: deep(self._known(f"self:custom.{name}")) for name in ("bundle", "esbuild")}
         build = service_build(key, self._known("self:plugins"), custom, deep(self._known("self:build")))
+        logs = members(deep(self._known("self:provider.logs.lambda"))) | members(deep(function.get("logs")))
         properties = {
+            "LoggingConfig": {
+                "LogFormat": logs.get("logFormat"),
+                "ApplicationLogLevel": logs.get("applicationLogLevel"),
+            },
             "Environment": {"Variables": self._environment(function)},
             "Layers": deep(function["layers"] if "layers" in function else self._of_provider("layers")),
             "MemorySize": deep(function.get("memorySize") or self._of_provider("memorySize") or 1024),
