@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
-from trizone.dynamo.reasons import Reason
+if TYPE_CHECKING:
+    from trizone.dynamo.reasons import Reason
 
 __all__ = ["CommandError"]
 

@@ -41,6 +41,7 @@ _OPTIONS = {
     "trizone": "send all DynamoDB calls of botocore and aiobotocore to a temporary Trizone",
     "trizone_reset": "like --trizone, and delete the tables that a test has created when it ends",
     "trizone_check": "like --trizone, and then rerun tests under DynamoDB's documented behaviours to find bugs",
+    "trizone_ci": "like --trizone, and hide your AWS credentials, and fail if no request arrives",
 }
 _LENIENT = "trizone_lenient"
 _LENIENT_HELP = "with --trizone, turn the setting strict off, and serve some requests that AWS refuses"
@@ -114,10 +115,13 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
     if enabled and not config.pluginmanager.has_plugin(_SUITE):
         if sys.platform == "win32":
             raise pytest.UsageError(_NOT_ON_WINDOWS)
+        if not hasattr(pytest, "StashKey"):
+            raise pytest.UsageError(f"--trizone needs pytest 7.0 or later, and this is pytest {pytest.__version__}.")
         from trizone.suites import pytest_hooks
         from trizone.suites.run import SuiteRun
 
-        run = SuiteRun(strict=not (getattr(arguments, _LENIENT, False) or config.getini(_LENIENT)))
+        is_lenient = getattr(arguments, _LENIENT, False) or config.getini(_LENIENT)
+        run = SuiteRun(strict=not is_lenient, for_ci="trizone_ci" in enabled)
         config.add_cleanup(run.close)
         plugin = pytest_hooks.SuitePlugin(run, _seed, resets="trizone_reset" in enabled)
         config.stash[pytest_hooks.PLUGIN] = plugin

@@ -21,9 +21,9 @@ __all__ = ["main"]
 def main() -> None:
     """Run the tests that the command line names, and exit as unittest does.
 
-    It takes unittest's arguments, and three more. `--trizone-reset` deletes the tables of each test when it ends.
+    It takes unittest's arguments, and four more. `--trizone-reset` deletes the tables of each test when it ends.
     `--trizone-seed FOLDER` also loads that folder's files for each test. `--trizone-lenient` turns the setting `strict`
-    off.
+    off. `--trizone-ci` hides the user's AWS credentials, and fails a run without requests.
 
     Raises:
         SystemExit: Always, with unittest's exit code, or with a message if the seed cannot be used.
@@ -32,10 +32,11 @@ def main() -> None:
     parser.add_argument("--trizone-reset", action="store_true", help="delete the tables of each test when it ends")
     parser.add_argument("--trizone-seed", metavar="FOLDER", type=os.path.abspath, help="load its files for each test")
     parser.add_argument("--trizone-lenient", action="store_true", help="serve some requests that AWS refuses")
+    parser.add_argument("--trizone-ci", action="store_true", help="hide AWS credentials, and fail without requests")
     options, others = parser.parse_known_args()
     if {"-h", "--help"}.intersection(others):
         parser.exit(message=f"{parser.format_help()}\nAll other arguments are those of python -m unittest.\n")
-    atexit.register(finish, run := SuiteRun(strict=not options.trizone_lenient))
+    atexit.register(finish, run := SuiteRun(strict=not options.trizone_lenient, for_ci=options.trizone_ci))
     try:
         run.tables.use_seed(options.trizone_seed or "")
     except ValueError as error:
@@ -43,7 +44,13 @@ def main() -> None:
         run.close()
         sys.exit(str(error))
     runner = _runner(run, resets=bool(options.trizone_reset or options.trizone_seed))
-    unittest.main(module=None, argv=[parser.prog, *others], testRunner=runner)
+    try:
+        unittest.main(module=None, argv=[parser.prog, *others], testRunner=runner)
+    except SystemExit as ending:
+        run.has_failed = bool(ending.code)
+        if run.for_ci and not ending.code and not run.requests():
+            sys.exit(1)
+        raise
 
 
 def _runner(run: SuiteRun, *, resets: bool) -> type[unittest.TextTestRunner]:

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from typing import Final, Literal, NamedTuple, TypeAlias, get_args
-
-from msgspec import Struct
+from dataclasses import dataclass, field
+from typing import Any, Final, Literal, NamedTuple, TypeAlias, get_args
 
 Kind: TypeAlias = Literal["unprocessed", "short-page", "lost-reply", "stale-read", "conflict", "duplicate-batch"]
 KINDS: Final[tuple[Kind, ...]] = get_args(Kind)
 REMAINDERS: Final = ("UnprocessedItems", "UnprocessedKeys", "LastEvaluatedKey", "NextToken")
 """The members by which a reply says that work remains."""
+PAGE_REPEATS_MAX: Final = 100
+"""How often the same first page is cut. A loop that asks for it so often would never end."""
 Values: TypeAlias = dict[str, str]
 """A nested value as short texts by path, such as {"address.city": "Oslo"}."""
 
 
-class Origin(Struct, frozen=True, omit_defaults=True):
+@dataclass(frozen=True)
+class Origin:
     """Where a request comes from, as a hook in the tested process sees it. The test's own requests have no `file`."""
 
     test: str = ""
@@ -33,7 +35,8 @@ class Origin(Struct, frozen=True, omit_defaults=True):
     """Of the test's own `Cluster`, if the request is for one."""
 
 
-class CallSite(Struct, frozen=True, order=True, omit_defaults=True):
+@dataclass(frozen=True, order=True)
+class CallSite:
     """A line of the application, or else a shape of request: a table and an expression."""
 
     file: str = ""
@@ -47,7 +50,8 @@ class CallSite(Struct, frozen=True, order=True, omit_defaults=True):
         return f"{self.file}:{self.line}" if self.file else f"{self.table}:{self.operation}"
 
 
-class Exchange(Struct, omit_defaults=True):
+@dataclass
+class Exchange:
     """A request on items, and what came of it. `site` is None for the test's own requests."""
 
     site: CallSite | None
@@ -76,11 +80,11 @@ class Exchange(Struct, omit_defaults=True):
     is_condition_failed: bool = False
     rows: int = 0
     next: str = ""
-    left: list[str] = []
+    left: list[str] = field(default_factory=list)
     """The keys that a batch has not processed."""
     old_item: str = ""
     """The digest of the old attributes that a write has returned."""
-    after: dict[str, Values] = {}
+    after: dict[str, Values] = field(default_factory=dict)
     """The written items by key, as they are stored now."""
 
 
@@ -91,7 +95,8 @@ class Ending(NamedTuple):
     result: Values
 
 
-class RecordedRun(Struct):
+@dataclass
+class RecordedRun:
     """One run of one test. A command whose tests are unknown counts as one test."""
 
     exchanges: list[Exchange]
@@ -101,13 +106,14 @@ class RecordedRun(Struct):
     """One line on why the test has not passed."""
     output: str = ""
     seconds: float = 0.0
-    looked: dict[str, bool] = {}
+    looked: dict[str, bool] = field(default_factory=dict)
     """By request: whether the code has read the member of the reply that says what remains."""
-    endings: dict[str, list[Ending | None]] = {}
+    endings: dict[str, list[Ending | None]] = field(default_factory=dict)
     """By request: the application's functions that it came from, outermost first. Only Python tells these."""
 
 
-class Trial(Struct, frozen=True):
+@dataclass(frozen=True)
+class Trial:
     """A rerun of `test` in which `fault` strikes a site's request with the number `occurrence`, counted from 0."""
 
     test: str
@@ -138,6 +144,12 @@ class SiteFinding(NamedTuple):
     exchange: Exchange
     verdict: SiteVerdict
     output: str
+
+
+def exchange_from(members: dict[str, Any]) -> Exchange:
+    """Return the exchange that has this form in JSON."""
+    site = CallSite(**members["site"]) if members["site"] else None
+    return Exchange(**{**members, "site": site, "origin": Origin(**members["origin"])})
 
 
 def at_site(run: RecordedRun, site: CallSite) -> list[Exchange]:

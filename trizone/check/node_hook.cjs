@@ -1,6 +1,6 @@
 // Adds call sites and tests to `trizone run --check` for the AWS SDK for JavaScript v3. NODE_OPTIONS loads it into every
 // Node process of the command. It labels each DynamoDB request with an Origin (model.py), and appends to a file how
-// each test of Jest or Vitest ends and which remainders the code reads.
+// each test of Jest or Vitest ends and which remainders the code reads. It runs as a copy beside its settings.
 "use strict";
 const { AsyncLocalStorage } = require("node:async_hooks");
 const fs = require("node:fs");
@@ -11,7 +11,7 @@ const { fileURLToPath } = require("node:url");
 const { stripVTControlCharacters } = require("node:util");
 const { threadId } = require("node:worker_threads");
 
-const { root, events, planned } = JSON.parse(fs.readFileSync(process.env.TRIZONE_CHECK_FILE, "utf8"));
+const { root, events, planned } = JSON.parse(fs.readFileSync(path.join(__dirname, "hook.json"), "utf8"));
 const REMAINDERS = ["UnprocessedItems", "UnprocessedKeys", "LastEvaluatedKey", "NextToken"];
 const TEST_CODE = /(^|\/)(tests?|testing|spec|__tests__|__mocks__)\/|[.\-_](test|spec)\.\w+$|(^|\/)test(-[^/]*)?\.\w+$/;
 const FRAME = /^\s*at (?:async )?(?:(.*?) \()?((?:file:\/\/)?\/.*?):(\d+):\d+\)?$/;

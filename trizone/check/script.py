@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from trizone.check.model import Exchange, Trial
+from trizone.check.model import PAGE_REPEATS_MAX, Exchange, Trial
 from trizone.cluster.faults.model import Fault
 
-REPEATS_MAX: Final = 100
-"""How often the same first page is cut. A loop that asks for it so often would never end."""
 LAG_S: Final = 3_600.0
 
 
@@ -72,4 +70,4 @@ class Script:
             return "short-page" if is_short else "empty-page"
         is_repeat = (exchange.site, exchange.digest) == (trial.site, self._first.digest)
         is_repeat &= exchange.origin.call == self._first.origin.call
-        return trial.fault if is_repeat and self._hits < REPEATS_MAX else ""
+        return trial.fault if is_repeat and self._hits < PAGE_REPEATS_MAX else ""

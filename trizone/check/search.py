@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import count, islice
 from typing import Final, NamedTuple, TypeAlias
-
-from msgspec.structs import replace
 
 from trizone.check.candidates import candidates
 from trizone.check.case import Case

@@ -11,13 +11,10 @@ from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
-import msgspec
-from msgspec.structs import replace
-
 from trizone.check.model import KINDS, CallSite, Kind, Trial
 from trizone.check.report import CheckReport, json_form, text_lines
 from trizone.check.search import Runner, SiteTarget, TrialSearch
-from trizone.cluster.runtime.text_files import decode_text, read_limited
+from trizone.cluster.runtime.text_decoding import decode_text, read_limited
 from trizone.local.terminal import printable
 
 CALL_LINES_MAX: Final = 50
@@ -36,7 +33,7 @@ class CheckOptions(NamedTuple):
     only: tuple[str, ...] = ()
 
 
-class _ListedSite(msgspec.Struct, frozen=True):
+class _ListedSite(NamedTuple):
     kind: Kind
     file: str | None = None
     function: str | None = None
@@ -48,11 +45,6 @@ class _ListedSite(msgspec.Struct, frozen=True):
         """Leave out the line, so that edits above a site do not bring its finding back."""
         place = (self.file, self.function or "") if self.file else (self.table, self.expression)
         return self.kind, self.operation, *place
-
-
-class _BaselineFile(msgspec.Struct):
-    findings: list[_ListedSite]
-    accepted: list[_ListedSite] = []
 
 
 class CheckSession:
@@ -148,14 +140,31 @@ class CheckSession:
 def _read_baseline(path: Path, root: Path) -> set[tuple[str | None, ...]]:
     """Return the listed sites. Their files may be relative to `root`, or to the folder of the baseline."""
     try:
-        content = msgspec.json.decode(decode_text(read_limited(path)), type=_BaselineFile)
+        listed = _listed_sites(json.loads(decode_text(read_limited(path))))
     except OSError as error:
         raise ValueError(f"The baseline {path} cannot be read: {error.strerror}.") from None
-    except (ValueError, msgspec.DecodeError, RecursionError) as error:
+    except (ValueError, RecursionError) as error:
         raise ValueError(f"The baseline {path} is not the JSON report of a check: {error}.") from None
-    listed = [*content.findings, *content.accepted]
-    listed += [replace(each, file=os.path.relpath(path.parent / each.file, root)) for each in listed if each.file]
+    listed += [each._replace(file=os.path.relpath(path.parent / each.file, root)) for each in listed if each.file]
     return {each.identity() for each in listed}
+
+
+def _listed_sites(report: object) -> list[_ListedSite]:
+    """Return the findings and the accepted sites of a report's JSON. Raises ValueError."""
+    if not isinstance(report, dict):
+        raise ValueError("it is not an object")
+    sites = []
+    for name, entries in (("findings", report.get("findings")), ("accepted", report.get("accepted", []))):
+        if not isinstance(entries, list):
+            raise ValueError(f"it has no list {name!r}")
+        for entry in entries:
+            if not isinstance(entry, dict) or entry.get("kind") not in KINDS:
+                raise ValueError(f"an entry of {name!r} has none of the kinds {', '.join(KINDS)}")
+            members = {member: entry[member] for member in _ListedSite._fields if entry.get(member) is not None}
+            if wrong := [member for member, value in members.items() if not isinstance(value, str)]:
+                raise ValueError(f"the {wrong[0]} of an entry of {name!r} is not a string")
+            sites.append(_ListedSite(**members))
+    return sites
 
 
 def _is_writable(file: Path) -> bool:

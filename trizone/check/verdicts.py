@@ -12,8 +12,17 @@ from typing import Final
 
 from trizone.check.case import Case, position_of, rest_after
 from trizone.check.comparison import Mask, differs, stored, written
-from trizone.check.model import REMAINDERS, CallSite, Exchange, Kind, RecordedRun, SiteVerdict, Values, at_site
-from trizone.check.script import REPEATS_MAX
+from trizone.check.model import (
+    PAGE_REPEATS_MAX,
+    REMAINDERS,
+    CallSite,
+    Exchange,
+    Kind,
+    RecordedRun,
+    SiteVerdict,
+    Values,
+    at_site,
+)
 
 RETRY_WITHIN: Final = 3
 """Where calls are unknown: how many requests after a conflict may be its retry, which may first read again."""
@@ -57,8 +66,8 @@ def _short_page(case: Case) -> SiteVerdict | None:
     last = next((each for each in case.hits if each.next not in starts), None)
     if (last or hit).fault == "empty-page":
         dynamodb = f"answered {_request(hit)} with a page that has no items, but a key to continue from."
-    if len(case.hits) >= REPEATS_MAX > 2 * len(at_site(case.controls[1], case.trial.site)) and last:
-        effect = f"would not have ended, so the fault was lifted after {REPEATS_MAX} requests."
+    if len(case.hits) >= PAGE_REPEATS_MAX > 2 * len(at_site(case.controls[1], case.trial.site)) and last:
+        effect = f"would not have ended, so the fault was lifted after {PAGE_REPEATS_MAX} requests."
         return SiteVerdict(True, "the first page is read for ever", dynamodb, "asked again without that key.", effect)
     if last is None:
         return _after_following(case, "several pages give another result", dynamodb)

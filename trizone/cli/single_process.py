@@ -51,9 +51,8 @@ def up_single_process(arguments: argparse.Namespace, up: UpOptions, on_ready: Ca
     return 0
 
 
-def run_with_server(arguments: argparse.Namespace) -> int:
+def run_with_server(arguments: argparse.Namespace, command: list[str]) -> int:
     """Run the user's command against a temporary server, and return the command's exit code."""
-    command = arguments.program[1:] if arguments.program[:1] == ["--"] else arguments.program
     if not command:
         raise CommandError("Name the command, as in: trizone run -- npm test")
     up = UpOptions(DATA_DEFAULT, arguments.port, stack=tuple(template_words(arguments)), seed=arguments.seed)
@@ -61,9 +60,7 @@ def run_with_server(arguments: argparse.Namespace) -> int:
     region = arguments.region or os.environ.get("AWS_REGION") or region_in(os.environ)
     if arguments.check:
         return _check(arguments, command, up, _options(arguments, region))
-    if given := [name for name in _CHECK_OPTIONS if getattr(arguments, name)]:
-        raise CommandError(f"--{given[0]} needs --check.")
-    return int(uvloop.run(run_program(command, up, _options(arguments, region))))
+    return int(uvloop.run(run_program(command, up, _options(arguments, region), needs_requests=arguments.ci)))
 
 
 def _strict_by_default() -> str:
@@ -92,7 +89,7 @@ def _check(arguments: argparse.Namespace, command: list[str], up: UpOptions, opt
     def repeat(trial: Trial) -> str:
         return shlex.join((*words, f"--only={selector(trial)}", "--", *command))
 
-    return int(uvloop.run(check_program(command, up, options, session, repeat)))
+    return int(uvloop.run(check_program(command, up, options, session, repeat, needs_requests=arguments.ci)))
 
 
 def _without_check_options(words: list[str]) -> list[str]:

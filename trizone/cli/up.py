@@ -70,6 +70,14 @@ def define_run(run: Parser) -> None:
         help="change a setting of the server (default: none)",
     )
     run.add_argument(
+        "--pytest",
+        action="store_true",
+        help="run the command's pytest as with --trizone, even if its project has no Trizone",
+    )
+    run.add_argument(
+        "--ci", action="store_true", help="fail if no request arrives; with --pytest, also hide your AWS credentials"
+    )
+    run.add_argument(
         "--check",
         action="store_true",
         help="find bugs by running the command again under DynamoDB's documented behaviours",
@@ -363,9 +371,34 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
 
 
 def _run_program(arguments: argparse.Namespace) -> int:
+    command = arguments.program[1:] if arguments.program[:1] == ["--"] else arguments.program
+    if not arguments.check and (given := [name for name in ("report", "baseline", "only") if getattr(arguments, name)]):
+        raise CommandError(f"--{given[0]} needs --check.")
+    if arguments.pytest:
+        return _run_pytest(arguments, command)
     with without_garbage_collection():
         from trizone.cli.single_process import run_with_server
-    return run_with_server(arguments)
+    return run_with_server(arguments, command)
+
+
+def _run_pytest(arguments: argparse.Namespace, command: list[str]) -> int:
+    """Translate the options for the plugin. A command that is missing, or begins with an option, is pytest."""
+    from trizone.single_process.pytest_program import run_pytest
+
+    given = [name for name in ("isolate", "port", "region", "seed", "set") if getattr(arguments, name)]
+    if given or template_words(arguments):
+        option = given[0] if given else "stack"
+        raise CommandError(f"--{option} does not go with --pytest, whose plugin starts its own server.")
+    options = ["--trizone-check" if arguments.check else "--trizone"]
+    options += [f"--trizone-only={each}" for each in arguments.only]
+    for name in ("report", "baseline"):
+        if file := getattr(arguments, name):
+            options.append(f"--trizone-{name}={file.absolute()}")
+    if arguments.ci:
+        options.append("--trizone-ci")
+    if not command or command[0].startswith("-"):
+        command = ["pytest", *command]
+    return run_pytest(command, options, needs_plugin=arguments.ci)
 
 
 def add_console_port(command: Parser) -> None:

@@ -16,6 +16,7 @@ from trizone.dynamo.strict import StrictRule
 from trizone.errors import SetupError
 from trizone.handlers.layers import Layer
 from trizone.handlers.sources import SUFFIXES, TYPESCRIPT, Build, Runtime, choose_code, handler_file, node_module
+from trizone.local.aws_environment import NO_OTHER_KEYS
 
 TIMEOUT_S: Final = 30.0
 CONCURRENCY: Final = 4
@@ -78,7 +79,7 @@ class Handler:
         trust = ("AWS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS") if access.ca_bundle else ()
         return {
             **kept,
-            **dict.fromkeys(("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "BOTO_CONFIG"), os.devnull),
+            **NO_OTHER_KEYS,
             **dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), access.region),
             **dict.fromkeys(("no_proxy", "NO_PROXY"), direct),
             **dict.fromkeys(trust, os.path.abspath(access.ca_bundle)),
@@ -86,7 +87,6 @@ class Handler:
             "AWS_ACCESS_KEY_ID": access.key[0],
             "AWS_SECRET_ACCESS_KEY": access.key[1],
             "AWS_SESSION_TOKEN": "",
-            "AWS_EC2_METADATA_DISABLED": "true",
             **({"AWS_EXECUTION_ENV": f"AWS_Lambda_{self.lambda_runtime}"} if self.lambda_runtime else {}),
             "AWS_LAMBDA_FUNCTION_NAME": function_name,
             "AWS_LAMBDA_FUNCTION_VERSION": "$LATEST",

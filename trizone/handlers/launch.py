@@ -17,6 +17,7 @@ from trizone.handlers.definition import Handler
 from trizone.handlers.layers import merge_layers, module_folders, relocated
 from trizone.handlers.python_runner import SETTINGS_VARIABLE, in_code
 from trizone.handlers.sources import choose_code
+from trizone.local.aws_environment import node_preload
 
 _SEARCH_PATHS: Final = frozenset(("PATH", "NODE_PATH", "PYTHONPATH"))
 
@@ -32,6 +33,7 @@ class Launch:
             "AWS_LAMBDA_LOG_STREAM_NAME": f"{today}/[$LATEST]{secrets.token_hex(16)}",
             "LAMBDA_TASK_ROOT": str(code.folder),
             **environment,
+            **node_preload(environment),
             "_HANDLER": code.name,
         }
         layered, libraries = list[str](), list(map(str, handler.libraries))

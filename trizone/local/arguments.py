@@ -30,7 +30,7 @@ SYNONYMS = {
 SHARED_OPTIONS = (
     *("--config", "--endpoint", "--endpoint-url", "--seed", "--append"),
     *("--stack", "--stage", "--parameter", "--single-process", "--root-status"),
-    *("--adopt-tables", "--checkpoint", "--restart", "--sam-env"),
+    *("--adopt-tables", "--checkpoint", "--restart", "--sam-env", "--pytest", "--ci"),
 )
 """Some commands got them after a release, so an abbreviation means one of them only if it fits no other option."""
 FIRST_OPTIONS = ("--ephemeral", "--credentials", "--data", "--help", "--nodes-per-zone", "--port", "--tls")

@@ -1,22 +1,37 @@
-"""The environment variables that send a program's DynamoDB calls to Trizone, and keep it from using AWS."""
+"""The environment variables that send a program's DynamoDB calls to Trizone, and keep it from using AWS.
+
+Everything that starts a user's program uses them: `trizone run`, scenarios, handlers, and the runners of Python suites.
+"""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from pathlib import Path
 from typing import Final
 
 ENDPOINT_VARIABLES: Final = ("AWS_ENDPOINT_URL_DYNAMODB", "AWS_ENDPOINT_URL_DYNAMODB_STREAMS")
 IGNORES_ENDPOINTS: Final = "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"
-NO_REQUESTS: Final = "Warning: no request reached Trizone."
-_REMOVED: Final = (
+DUMMY_KEY: Final = {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any"}
+CREDENTIAL_FILES: Final = (
+    *("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "AWS_CREDENTIAL_PROFILES_FILE", "BOTO_CONFIG"),
+)
+NO_OTHER_KEYS: Final = {
+    **dict.fromkeys(CREDENTIAL_FILES, os.devnull),
+    "AWS_SDK_LOAD_CONFIG": "1",  # otherwise the JavaScript SDK v2 ignores those variables, and reads ~/.aws
+    "AWS_EC2_METADATA_DISABLED": "true",
+}
+"""With these, SDKs find no credentials in files or in the metadata service."""
+NODE_HOOK: Final = Path(__file__).with_name("node_endpoint.cjs")
+_HIDDEN: Final = (
     *("AWS_ACCESS_KEY", "AWS_SECRET_KEY", "AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN", "AWS_BEARER_TOKEN"),
     *("AWS_PROFILE", "AWS_DEFAULT_PROFILE", "AWS_CREDENTIAL", "AWS_CONTAINER_", "AWS_WEB_IDENTITY_", "AWS_ROLE_"),
-    *("AMAZON_ACCESS_KEY", "AMAZON_SECRET_", "AMAZON_SESSION_TOKEN", IGNORES_ENDPOINTS),
+    *("AMAZON_ACCESS_KEY", "AMAZON_SECRET_", "AMAZON_SESSION_TOKEN"),
     *("AWS_USE_FIPS_ENDPOINT", "AWS_USE_DUALSTACK_ENDPOINT"),  # SDKs refuse these beside a custom endpoint
 )
 """The beginnings of the names."""
-_FILES: Final = ("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "AWS_CREDENTIAL_PROFILES_FILE", "BOTO_CONFIG")
+_TOX_SECTIONS: Final = ("testenv", "env_run_base", "tool.tox.env_run_base")
+"""What all environments inherit, in tox.ini, tox.toml and pyproject.toml."""
 
 
 def region_in(environment: Mapping[str, str]) -> str:
@@ -24,12 +39,49 @@ def region_in(environment: Mapping[str, str]) -> str:
     return environment.get("AWS_DEFAULT_REGION") or environment.get("AWS_REGION") or "us-east-1"
 
 
-def dummy_environment(inherited: Mapping[str, str], endpoint: str, region: str) -> dict[str, str]:
-    """`inherited` with dummy credentials and no source of real ones. The endpoints of other services stay."""
-    environment = {name: value for name, value in inherited.items() if not name.startswith(_REMOVED)}
-    environment |= dict.fromkeys(ENDPOINT_VARIABLES, endpoint) | dict.fromkeys(_FILES, os.devnull)
-    environment |= {"AWS_REGION": region, "AWS_DEFAULT_REGION": region, "AWS_EC2_METADATA_DISABLED": "true"}
+def dummy_environment(
+    inherited: Mapping[str, str], endpoint: str, region: str, variables: Mapping[str, str] = {}
+) -> dict[str, str]:
+    """`inherited` with the endpoint, dummy credentials and no source of real ones, and then with `variables`.
+
+    The endpoints of other services stay.
+    """
+    kept = {name: value for name, value in inherited.items() if not is_hidden(name)}
+    own = {**NO_OTHER_KEYS, **DUMMY_KEY, "AWS_REGION": region, "AWS_DEFAULT_REGION": region, **variables}
+    return kept | own | redirection(kept, endpoint, own)
+
+
+def is_hidden(name: str) -> bool:
+    """Return whether a program that gets dummy credentials must not inherit this variable."""
+    return name.startswith(_HIDDEN)
+
+
+def redirection(inherited: Mapping[str, str], endpoint: str, also_passed: Collection[str] = ()) -> dict[str, str]:
+    """Return the variables that send DynamoDB calls to the endpoint. Task runners pass them on, with `also_passed`."""
+    variables = dict.fromkeys(ENDPOINT_VARIABLES, endpoint)
+    variables[IGNORES_ENDPOINTS] = "false"  # it overrides a profile's setting
     direct = inherited.get("no_proxy") or inherited.get("NO_PROXY", "")
     if (inherited.get("http_proxy") or inherited.get("HTTP_PROXY")) and direct != "*":
-        environment |= dict.fromkeys(("no_proxy", "NO_PROXY"), f"{direct},127.0.0.1".lstrip(","))
-    return environment | {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any"}
+        variables |= dict.fromkeys(("no_proxy", "NO_PROXY"), extended(direct, ",", "127.0.0.1"))
+    variables |= node_preload(inherited)
+    return variables | through_task_runners(inherited, [*variables, *also_passed])
+
+
+def node_preload(inherited: Mapping[str, str], file: Path = NODE_HOOK) -> dict[str, str]:
+    """Return the variable that loads a file into every Node process. The default serves SDKs that need an endpoint."""
+    quoted = str(file).replace("\\", "\\\\").replace('"', '\\"')
+    return {"NODE_OPTIONS": extended(inherited.get("NODE_OPTIONS", ""), " ", f'--require "{quoted}"')}
+
+
+def through_task_runners(inherited: Mapping[str, str], names: Collection[str]) -> dict[str, str]:
+    """Return the variables that make tox and Turborepo pass on those with these names, which they would drop."""
+    passed = ",".join((*names, "TOX_OVERRIDE", "TURBO_ENV_MODE"))
+    overrides = ";".join(f"{section}.pass_env+={passed}" for section in _TOX_SECTIONS)
+    return {"TOX_OVERRIDE": extended(inherited.get("TOX_OVERRIDE", ""), ";", overrides), "TURBO_ENV_MODE": "loose"}
+
+
+def extended(value: str, separator: str, addition: str) -> str:
+    """Return the value of a variable that holds a list, with the addition at its end unless it has that."""
+    if f"{separator}{addition}{separator}" in f"{separator}{value}{separator}":
+        return value
+    return f"{value}{separator}{addition}" if value else addition

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -11,4 +12,6 @@ PORTS: Final[set[int]] = set()
 
 def is_own_cluster(url: str) -> bool:
     """Whether the URL leads to such a cluster."""
-    return bool(PORTS) and (parts := urlsplit(url)).hostname in ("127.0.0.1", "localhost") and parts.port in PORTS
+    with suppress(ValueError):  # a child's variable may hold anything
+        return bool(PORTS) and (parts := urlsplit(url)).hostname in ("127.0.0.1", "localhost") and parts.port in PORTS
+    return False

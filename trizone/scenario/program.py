@@ -155,12 +155,11 @@ def running_program(
     dynamodb_only: bool = False,
 ) -> Iterator[subprocess.Popen[bytes]]:
     """The program, without the user's AWS variables: if it ignores the endpoint, they cannot give it access to AWS."""
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_") or name in _KEPT}
-    environment |= {f"AWS_ENDPOINT_URL{service}": endpoint for service in ("", "_DYNAMODB", "_DYNAMODB_STREAMS")}
-    environment |= {"AWS_REGION": region, "AWS_DEFAULT_REGION": region, "AWS_EC2_METADATA_DISABLED": "true"}
-    environment |= {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", **variables}
-    if dynamodb_only:
-        environment = dummy_environment(os.environ, endpoint, region) | dict(variables)
+    inherited = dict(os.environ)
+    if not dynamodb_only:
+        inherited = {name: value for name, value in inherited.items() if not name.startswith("AWS_") or name in _KEPT}
+        variables = {"AWS_ENDPOINT_URL": endpoint, **variables}
+    environment = dummy_environment(inherited, endpoint, region, variables)
     with explaining_os_errors(f"{command[0]} cannot be started"):
         program = subprocess.Popen(
             command, env=environment, stdin=subprocess.DEVNULL, stdout=stdout, start_new_session=True

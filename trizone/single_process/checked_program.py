@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 import signal
 import subprocess
 import time
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import IO, Final, Literal
@@ -25,14 +27,16 @@ from trizone.cluster.runtime.tasks import start, unwrap
 from trizone.cluster.system.processes import guarding_group
 from trizone.launcher.greeting import say
 from trizone.launcher.options import UpOptions
-from trizone.local.aws_environment import NO_REQUESTS, dummy_environment
+from trizone.local.aws_environment import dummy_environment, node_preload
 from trizone.local.progress import warn
 from trizone.local.temporary import temporary_folder
 from trizone.single_process.front import Front
 from trizone.single_process.monitor import Monitor
 from trizone.single_process.options import ServerOptions
-from trizone.single_process.program import ADVICE, start_program
+from trizone.single_process.program import report_end
 from trizone.single_process.server import running_server
+from trizone.single_process.user_command import start_program
+from trizone.suites.summary import refusal_lines
 
 HOOK: Final = Path(check.__file__).with_name("node_hook.cjs")
 TRIALS: Final = 2
@@ -61,7 +65,13 @@ class _InterruptedError(Exception):
 
 
 async def check_program(
-    command: Sequence[str], up: UpOptions, options: ServerOptions, session: CheckSession, repeat: Callable[[Trial], str]
+    command: Sequence[str],
+    up: UpOptions,
+    options: ServerOptions,
+    session: CheckSession,
+    repeat: Callable[[Trial], str],
+    *,
+    needs_requests: bool,
 ) -> int:
     """Print the report. Return 1 for a confirmed finding, and else the first run's exit code. Raises CommandError."""
     loop, stop, signals = asyncio.get_running_loop(), asyncio.Event(), list[int]()
@@ -83,14 +93,16 @@ async def check_program(
             program = _Program(command, environment, front, stop, folder, session.options.root)
             code, runs = await program.first_run()
             if not front.requests or (code and WHOLE in runs):
-                say(FAILS if code else f"{NO_REQUESTS} {ADVICE}")
-                return code
+                if code:
+                    say(FAILS)
+                return report_end(front, code, needs_requests=needs_requests)
+            refused = refusal_lines(front.refused.lines if code else [])  # before the faults cause others
             for test, run in runs.items():
                 session.search.learn(test, run, is_comparable=True)
             with suppress(_InterruptedError):
                 await asyncio.to_thread(session.run, Runner(rerun, len(runs), TRIALS, REPEATS), _print_progress)
             lines, has_failed = session.finish(repeat)
-            print("", *lines, sep="\n", flush=True)
+            print("", *refused, *lines, sep="\n", flush=True)
     return 128 + signals[0] if signals else 1 if has_failed else code
 
 
@@ -112,11 +124,8 @@ class _Program:
         root: Path,
     ) -> None:
         self._command, self._front, self._stop, self._folder, self._root = command, front, stop, folder, root
-        node_options = f"{environment.get('NODE_OPTIONS', '')} --require {orjson.dumps(str(HOOK)).decode()}"
-        self._environment = environment | {
-            "NODE_OPTIONS": node_options.lstrip(),
-            "TRIZONE_CHECK_FILE": str(folder / "hook.json"),
-        }
+        # The copy finds its settings beside it, so it works wherever NODE_OPTIONS arrives.
+        self._environment = environment | node_preload(environment, shutil.copyfile(HOOK, folder / HOOK.name))
         self._monitor = Monitor(is_for_pytest=False)
         front.pass_on = self._monitor.handle
         self._usual_s: float | None = None
@@ -140,8 +149,8 @@ class _Program:
         # A test that has begun without ending has hung, or has ended its process. Later ones get another round.
         for test in plan.keys() - runs.keys():
             if exchanges := [each for each in whole.exchanges if each.origin.test == test]:
-                outcome = "stopped" if whole.outcome == "stopped" else "failed"
-                runs[test] = msgspec.structs.replace(whole, exchanges=exchanges, outcome=outcome)
+                outcome: Literal["stopped", "failed"] = "stopped" if whole.outcome == "stopped" else "failed"
+                runs[test] = replace(whole, exchanges=exchanges, outcome=outcome)
         return runs or {test: RecordedRun([], "failed") for test in plan}
 
     async def _run(self, plan: Plan, output: IO[bytes] | None) -> tuple[int, RecordedRun, list[_HookEvent]]:

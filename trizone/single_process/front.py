@@ -30,6 +30,7 @@ from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
 from trizone.router.http.server import HttpServer
 from trizone.single_process.addressing import Owner, owner_of
 from trizone.single_process.options import ServerOptions
+from trizone.single_process.refusals import RefusedRequests
 from trizone.single_process.tenant import Tenant, error_response
 from trizone.single_process.tenants import Tenants
 
@@ -44,7 +45,7 @@ _log = logging.getLogger(__name__)
 
 
 class Front:
-    """`requests` counts those for DynamoDB and Streams, and `on_answer` sees their answers.
+    """`requests` counts those for DynamoDB and Streams, `refused` has the invalid ones, and `on_answer` sees all.
 
     A check replaces `pass_on`, which gives a request to its cluster.
     """
@@ -52,6 +53,7 @@ class Front:
     def __init__(self, options: ServerOptions) -> None:
         self.tenants = Tenants(options)
         self.requests = 0
+        self.refused = RefusedRequests()
         self.on_answer: Callable[[Owner, HttpRequest, HttpResponse], None] = lambda *_: None
         self.pass_on: Callable[[Tenant, HttpRequest, Respond], None] = Tenant.handle
         self._options = options
@@ -153,6 +155,7 @@ class Front:
         return {}
 
     def _report(self, owner: Owner, request: HttpRequest, respond: Respond, answer: HttpResponse) -> None:
+        self.refused.note(request, answer)
         self.on_answer(owner, request, answer)
         respond(answer)
 

@@ -5,6 +5,7 @@ It disturbs a request by setting an ordinary fault just for it. See trizone/chec
 
 from __future__ import annotations
 
+import dataclasses
 import logging
 from contextlib import suppress
 from functools import partial
@@ -107,7 +108,7 @@ class Monitor:
             return await cluster.send(request)
         exchange, names = exchange_of(operation, body, members, cluster.key_names, origin), cluster.key_names
         if self._has_mappings and not self._is_for_pytest and not exchange.origin.test:
-            exchange.origin = replace(exchange.origin, trigger="mapping")
+            exchange.origin = dataclasses.replace(exchange.origin, trigger="mapping")
         self._keys += len(members)
         script = self._scripts.get(exchange.origin.test) or self._scripts.get("")
         step = script.step(exchange) if script else Step()

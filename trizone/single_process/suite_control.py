@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 import orjson
 
-from trizone.check.model import Trial
 from trizone.client.router_client import RouterClient
 from trizone.cluster.faults.model import REQUEST_KINDS
 from trizone.cluster.runtime.clock import AdvancingClock
@@ -100,6 +99,8 @@ class _SuiteCommands:
 
     async def begin_recording(self, trial: object, reads_items: bool) -> None:
         """As `Monitor.begin`, for one test."""
+        from trizone.check.model import Trial  # late, so that a run without a check starts sooner
+
         if self._monitor is not None:
             self._monitor.begin({"": msgspec.convert(trial, Trial) if trial else None}, reads_items=reads_items)
 
@@ -156,6 +157,9 @@ class _SuiteCommands:
 
     async def requests(self) -> int:
         return self._front.requests
+
+    async def refused(self) -> list[str]:
+        return self._front.refused.lines
 
     async def take_latest(self) -> list[str]:
         """The last requests since the previous call."""

@@ -5,8 +5,12 @@ from __future__ import annotations
 import os
 import re
 import sysconfig
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import cache
+from inspect import CO_OPTIMIZED
 from pathlib import Path
-from types import FrameType
+from types import CodeType, FrameType
 from typing import Final, Literal, NamedTuple
 
 TEST_FOLDERS: Final = frozenset(("test", "tests", "testing", "__tests__"))
@@ -91,6 +95,29 @@ class CallSites:
         folders = (self._root.name, *Path(name).parts[:-1]) if path.is_relative_to(self._root) else Path(name).parts
         is_test = str(path) in self.test_files or _TEST_FILE.fullmatch(path.name) or TEST_FOLDERS.intersection(folders)
         return SourceFile("test" if is_test else "application", name)
+
+
+def qualified_name(code: CodeType) -> str:
+    """Return a function's name with its classes. Python 3.10 gets the same, so that all versions share a baseline."""
+    if name := getattr(code, "co_qualname", ""):
+        return name
+    return _qualified_names(code.co_filename).get((code.co_name, code.co_firstlineno), code.co_name)
+
+
+@cache
+def _qualified_names(filename: str) -> dict[tuple[str, int], str]:
+    """Return the qualified names in a source file, by each function's plain name and first line."""
+    with suppress(OSError, SyntaxError, ValueError):
+        return dict(_nested_names(compile(Path(filename).read_bytes(), filename, "exec", dont_inherit=True), ""))
+    return {}
+
+
+def _nested_names(outer: CodeType, prefix: str) -> Iterator[tuple[tuple[str, int], str]]:
+    for code in outer.co_consts:
+        if isinstance(code, CodeType):
+            name = prefix + code.co_name
+            yield (code.co_name, code.co_firstlineno), name
+            yield from _nested_names(code, f"{name}.<locals>." if code.co_flags & CO_OPTIMIZED else f"{name}.")
 
 
 def _module(frame: FrameType | None) -> str:

@@ -14,7 +14,8 @@ import threading
 from contextlib import suppress
 from itertools import count
 from json import dumps, loads
-from typing import Any, Final, Literal, TypeAlias
+from os import getpid  # a test's patch of os.getpid must not look like a fork
+from typing import Any, ClassVar, Final, Literal, TypeAlias
 
 from trizone.launcher.parent import PARENT_VARIABLE, import_path
 from trizone.suites.connections import ServerConnections
@@ -34,6 +35,9 @@ def moto_account() -> str:
 class ServerProcess:
     """Starts the child without waiting for it."""
 
+    outside: ClassVar[tuple[str, str] | None] = None
+    """The Python and the PYTHONPATH of Trizone's installation, if that is not in this process's environment."""
+
     def __init__(self, *, strict: bool) -> None:
         self.is_strict = strict
         self._start()
@@ -45,25 +49,27 @@ class ServerProcess:
             listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             port = listening.getsockname()[1]
             descriptors = listening.fileno(), theirs.fileno()
-            inherited = {name: value for name, value in os.environ.items() if not name.startswith(("COV", "PYTHONW"))}
+            python, python_path = self.outside or (sys.executable, import_path())
+            left_out = ("COV", "PYTHONHOME", "PYTHONW") if self.outside else ("COV", "PYTHONW")
+            inherited = {name: value for name, value in os.environ.items() if not name.startswith(left_out)}
             self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "trizone.cli.suite_server", *map(dumps, (*descriptors, self.is_strict))],
+                [python, "-P", "-m", "trizone.cli.suite_server", *map(dumps, (*descriptors, self.is_strict))],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
-                env=inherited | {PARENT_VARIABLE: str(os.getpid()), "PYTHONPATH": import_path()},
+                env=inherited | {PARENT_VARIABLE: str(getpid()), "PYTHONPATH": python_path},
                 pass_fds=descriptors,
                 start_new_session=True,  # fixtures still need it after Ctrl-C
             )
         self.endpoint = f"http://127.0.0.1:{port}"
         self.connections = ServerConnections(port)
-        self._owner = os.getpid()
+        self._owner = getpid()
         self._replies = self._control.makefile("rb")
         self._numbers = count()
         self._turn = threading.Lock()
 
     def call(self, command: str, **arguments: object) -> Any:
         """The command's result. Raises ValueError if the server refuses it, and RuntimeError if that has ended."""
-        if os.getpid() != self._owner:  # a forked worker must not reset the tables of the others
+        if getpid() != self._owner:  # a forked worker must not reset the tables of the others
             self._start()
         with self._turn, suppress(ConnectionError):
             number = next(self._numbers)
@@ -79,7 +85,7 @@ class ServerProcess:
 
     def close(self) -> None:
         """Stop the child and wait for it. A forked copy of the parent leaves it running."""
-        if os.getpid() != self._owner:
+        if getpid() != self._owner:
             return
         self.connections.close()
         with self._control, self._replies, suppress(OSError):

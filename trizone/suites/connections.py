@@ -5,11 +5,11 @@ Suites that run on a mock often forbid or fake the network by patching `socket` 
 
 from __future__ import annotations
 
-import os
 from _socket import MSG_PEEK, socket
 from collections import defaultdict
 from collections.abc import Mapping
 from contextlib import suppress
+from os import getpid  # tests patch os.getpid
 from typing import Final, NamedTuple
 
 READ_BYTES: Final = 1 << 16
@@ -43,17 +43,17 @@ class ServerConnections:
         except BaseException:
             connection.close()
             raise
-        self._idle[os.getpid()].append(connection)
+        self._idle[getpid()].append(connection)
         return reply
 
     def close(self) -> None:
         """Close the idle connections."""
-        for connection in self._idle.pop(os.getpid(), ()):
+        for connection in self._idle.pop(getpid(), ()):
             connection.close()
 
     def _take(self) -> socket:
         with suppress(IndexError):
-            while not _is_open(connection := self._idle[os.getpid()].pop()):
+            while not _is_open(connection := self._idle[getpid()].pop()):
                 connection.close()
             return connection
         connection = socket()

@@ -14,10 +14,8 @@ from json import dumps
 from types import FrameType
 from typing import Any, Final, Literal, TypeAlias
 
-import msgspec
-
 from trizone.check.model import REMAINDERS, Ending, Origin, Trial
-from trizone.suites.call_sites import CallerFrame, CallSites
+from trizone.suites.call_sites import CallerFrame, CallSites, qualified_name
 from trizone.suites.patches import Patches
 from trizone.suites.results import ReturnWatch, WatchedReply
 
@@ -75,12 +73,12 @@ class Origins:
         if callers := self._callers():
             (entry, _, _), (inner, file, line), request = callers[0], callers[-1], str(next(self._numbers))
             call, trigger = self._calls.setdefault(entry, request), self._trigger(callers)
-            function, name = inner.f_code.co_qualname, f"{callers[0].file}:{entry.f_code.co_qualname}"
+            function, name = qualified_name(inner.f_code), f"{callers[0].file}:{qualified_name(entry.f_code)}"
             origin = Origin("", file, line, function, call, name, request, trigger, port)
             if self._returns is not None:
                 self._stacks[request] = [each.frame for each in callers]
                 _REQUEST.set(request)
-        return dumps(msgspec.to_builtins(origin))
+        return dumps(vars(origin))
 
     def _callers(self) -> list[CallerFrame]:
         if self.is_paused:

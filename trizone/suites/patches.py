@@ -29,7 +29,7 @@ class Patches:
             action(sys.modules[module])
 
     def wrap(self, module: str, method: str, wrapper: Callable[..., Any], *, is_required: bool = False) -> None:
-        """Have `wrapper(original, *arguments)` serve "Class.method". Some versions of a library lack the method."""
+        """Have `wrapper(original, *arguments)` serve "Class.method" or a function. Some versions lack it."""
         self.after_import(module, partial(self._wrap, method, wrapper, is_required))
 
     def close(self) -> None:
@@ -53,8 +53,8 @@ class Patches:
         return spec
 
     def _wrap(self, method: str, wrapper: Callable[..., Any], is_required: bool, module: ModuleType) -> None:
-        class_name, name = method.split(".")
-        owner = getattr(module, class_name, None)
+        class_name, _, name = method.rpartition(".")
+        owner = getattr(module, class_name, None) if class_name else module
         if owner is None or (found := getattr_static(owner, name, None)) is None:
             if is_required:
                 raise RuntimeError(f"Trizone cannot redirect this version of {module.__name__}: it has no {method}.")
@@ -65,6 +65,8 @@ class Patches:
         def wrapped(*arguments: Any, **keywords: Any) -> Any:
             return wrapper(original, *arguments, **keywords)
 
+        if owner is module:
+            wrapped.__module__ = module.__name__  # pickle would look for os.system in posix
         setattr(owner, name, classmethod(wrapped) if isinstance(found, classmethod) else wrapped)
         self._undo.callback(setattr, owner, name, found)
 

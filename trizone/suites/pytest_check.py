@@ -7,14 +7,14 @@ import re
 import shlex
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any, Final
 
-import msgspec
 import pytest
 from _pytest.runner import runtestprotocol
 
-from trizone.check.model import Exchange, RecordedRun, Trial
+from trizone.check.model import RecordedRun, Trial, exchange_from
 from trizone.check.report import selector
 from trizone.check.search import Plan, Runner
 from trizone.check.session import CheckOptions, CheckSession
@@ -173,18 +173,20 @@ class CheckPlugin:
         item, self._usual_s = self._items[test]
         self._run.tables.reset("check")
         self._begin(trial, is_rerun=True)
+        if vars(item).get("_instance", item) is None:  # pytest 8.2.2 clears a TestCase's, and would not make another
+            delattr(item, "_instance")
         runtestprotocol(item, nextitem=None)
         return {test: self._end()}
 
     def _begin(self, trial: Trial | None, *, is_rerun: bool) -> None:
         self._reports.clear()
         self._error, self._watchdog.has_fired = None, False
-        self._run.process.call("begin_recording", trial=msgspec.to_builtins(trial), reads_items=is_rerun)
+        self._run.process.call("begin_recording", trial=asdict(trial) if trial else None, reads_items=is_rerun)
         self._origins.begin(trial, is_rerun=is_rerun)
 
     def _end(self) -> RecordedRun:
         looked, endings = self._origins.end()
-        exchanges = msgspec.convert(self._run.process.call("end_recording"), list[Exchange])
+        exchanges = [exchange_from(each) for each in self._run.process.call("end_recording")]
         run = RecordedRun(exchanges, "passed", seconds=sum(each.duration for each in self._reports))
         run.looked, run.endings, error = looked, endings, self._error
         if failed := next((each for each in self._reports if each.failed), None):
@@ -201,7 +203,8 @@ class CheckPlugin:
     def _command(self, trial: Trial) -> str:
         _, separator, name = trial.test.partition("::")
         test = os.path.relpath(self._items[trial.test][0].path, self._session.options.root) + separator + name
-        return shlex.join(("pytest", "--trizone-check", f"--trizone-only={selector(trial)}", test))
+        launcher = ("trizone", "run", "--pytest", "--") if self._run.process.outside else ()
+        return shlex.join((*launcher, "pytest", "--trizone-check", f"--trizone-only={selector(trial)}", test))
 
 
 @contextmanager

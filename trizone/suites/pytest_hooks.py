@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 
 from trizone.suite import SuiteServer
-from trizone.suites.run import SuiteRun, summary
+from trizone.suites.run import SuiteRun
+from trizone.suites.summary import refusal_lines
 
 if TYPE_CHECKING:
     from trizone.faults import Faults
@@ -30,6 +31,7 @@ class SuitePlugin:
         self._seed_of = seed_of
         self._resets = resets
         self._requests = 0
+        self._refused: list[str] = []
 
     @pytest.fixture(autouse=True)
     def _trizone_test(self, request: pytest.FixtureRequest) -> Iterator[None]:
@@ -85,22 +87,32 @@ class SuitePlugin:
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        """Count the requests. A worker of xdist passes its results on."""
+        """Count the requests. A worker of xdist passes its results on, and otherwise a run for CI needs some."""
         self._requests += self._run.requests()
-        getattr(session.config, "workeroutput", {})["trizone"] = self._requests, self._run.warnings
+        self._refused += self._run.refused()
+        needs_requests = self._run.for_ci and not session.config.option.collectonly
+        if hasattr(session.config, "workeroutput"):
+            session.config.workeroutput["trizone"] = self._requests, self._refused, self._run.warnings
+        elif needs_requests and not self._requests and session.exitstatus == pytest.ExitCode.OK:
+            session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_testnodedown(self, node: object) -> None:
         """Add the results of a worker of xdist."""
-        requests, warnings = getattr(node, "workeroutput", {}).get("trizone", (0, []))
+        requests, refused, warnings = getattr(node, "workeroutput", {}).get("trizone", (0, [], []))
         self._requests += requests
+        self._refused += refused
         self._run.warnings += warnings
 
     def pytest_terminal_summary(self, terminalreporter: Any, exitstatus: int, config: pytest.Config) -> None:
-        """Print the count and the warnings."""
-        if not config.option.collectonly and exitstatus != pytest.ExitCode.INTERRUPTED:
-            for line in summary(self._requests, self._run.warnings):
-                terminalreporter.write_line(line, yellow=line.startswith("Warning"))
+        """Print the count and the warnings, and after a failure the invalid requests."""
+        refused = self._refused if terminalreporter.stats.keys() & {"failed", "error"} else []
+        if config.option.collectonly or exitstatus == pytest.ExitCode.INTERRUPTED:  # as after an error in an import
+            lines = refusal_lines(refused)
+        else:
+            lines = self._run.summary(self._requests, refused)
+        for line in lines:
+            terminalreporter.write_line(line, yellow=line.startswith("Warning"), red=line.startswith("Error"))
 
 
 @pytest.fixture(scope="session", autouse=True)

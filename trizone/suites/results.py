@@ -83,7 +83,7 @@ class ReturnWatch:
         if not self.endings:
             sys.setprofile(None)
         elif event == "return" and frame in self.endings:
-            instruction = dis.opname[frame.f_code.co_code[frame.f_lasti]]
+            instruction = _last_instruction(frame)
             if instruction not in _SUSPENSIONS:
                 self.endings[frame] = Ending(
                     instruction not in _RETURNS, result_values(value) | _held_by_arguments(frame)
@@ -99,6 +99,12 @@ class ReturnWatch:
         except Exception:
             self.endings |= dict.fromkeys(self.endings.keys() - known, Ending(True, {}))
             raise
+
+
+def _last_instruction(frame: FrameType) -> str:
+    """Return the name of the instruction with which the frame has ended, or is suspended."""
+    last, *following = (dis.opname[each] for each in frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 4 : 2])
+    return "YIELD_VALUE" if following == ["YIELD_FROM"] else last  # at an await, Python 3.10 steps back to repeat that
 
 
 def result_values(result: object) -> Values:

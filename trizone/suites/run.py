@@ -4,27 +4,35 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import ClassVar, Final
 
-from trizone.local.aws_environment import ENDPOINT_VARIABLES, IGNORES_ENDPOINTS, NO_REQUESTS, region_in
-from trizone.local.terminal import counted, printable
+from trizone.local.aws_environment import ENDPOINT_VARIABLES, IGNORES_ENDPOINTS, region_in
+from trizone.local.terminal import printable
 from trizone.suites.child import ServerProcess
+from trizone.suites.environments import ChildEnvironments, changed_environment, hidden_keys, set_variables
 from trizone.suites.identities import patch_identities
 from trizone.suites.lifetimes import TableLifetimes
 from trizone.suites.patches import Patches
 from trizone.suites.redirect import Redirect
+from trizone.suites.summary import count_line, refusal_lines
 
+ADVICE: Final = "These tests do not call DynamoDB, or they replace botocore's clients with mocks."
 SERVER_ENDED: Final = "Trizone's server ended before the tests did, so its requests are not counted."
 
 
 class SuiteRun:
-    """Starts the server and redirects requests until `close`. `warnings` are for the summary."""
+    """Starts the server and redirects requests until `close`. `warnings` and `has_failed` are for the summary.
+
+    A run `for_ci` hides the user's credentials, and its runner fails if no request arrives.
+    """
 
     current: ClassVar[SuiteRun | None] = None
 
-    def __init__(self, *, strict: bool = True) -> None:
+    def __init__(self, *, strict: bool = True, for_ci: bool = False) -> None:
+        self.for_ci = for_ci
+        self.has_failed = False
         self.warnings: list[str] = []
         self._stack = stack = ExitStack()
         self.process = ServerProcess(strict=strict)
@@ -35,10 +43,12 @@ class SuiteRun:
         self._redirect = Redirect(self.process, patches, self.warnings.append)
         stack.callback(self._redirect.close)
         patch_identities(patches)
-        stack.enter_context(_environment({"AWS_EC2_METADATA_DISABLED": "true"}))
+        stack.enter_context(changed_environment({"AWS_EC2_METADATA_DISABLED": "true"}))
+        if for_ci:
+            stack.enter_context(hidden_keys(patches))
+        self._children = ChildEnvironments(self.process.endpoint, patches, hides_keys=for_ci)
+        self._children.export()
         stack.callback(self.restore_endpoint_variables)
-        for name, value in self._own_variables().items():
-            os.putenv(name, value)  # for children; `os.environ.setdefault` in the suite's imports must still work
         stack.callback(setattr, SuiteRun, "current", SuiteRun.current)
         SuiteRun.current = self
 
@@ -51,14 +61,15 @@ class SuiteRun:
         self._redirect.origin = origin
 
     def set_endpoint_variables(self) -> None:
-        """Redirect all child processes. Call it once the suite's imports have set their own variables."""
+        """Show the endpoint in `os.environ`. Call it once the suite's imports have set their own variables."""
         variables = self._own_variables()
         self._redirect.hidden |= {name: was for name, own in variables.items() if (was := os.environ.get(name)) != own}
-        _set_variables(variables)
+        set_variables(variables)
 
     def restore_endpoint_variables(self) -> None:
-        """Give the variables the values that they would have without this run."""
-        _set_variables({name: os.environ.get(name) for name in self._own_variables()} | self._redirect.hidden)
+        """Give the variables the values that they would have without this run, and stop redirecting children."""
+        self._children.stop()
+        set_variables({name: os.environ.get(name) for name in self._own_variables()} | self._redirect.hidden)
 
     def _own_variables(self) -> dict[str, str]:
         overridden = {IGNORES_ENDPOINTS: "false"} if IGNORES_ENDPOINTS in os.environ else {}
@@ -72,7 +83,7 @@ class SuiteRun:
     @contextmanager
     def without_endpoint_variables(self) -> Iterator[None]:
         """For a test that points its child processes at a cluster of its own."""
-        with _environment(self._redirect.hidden):
+        with self._children.paused(), changed_environment(self._redirect.hidden):
             yield
 
     def end_faults(self, test: str) -> None:
@@ -95,36 +106,23 @@ class SuiteRun:
             self.warnings.append(SERVER_ENDED)
             return 0
 
+    def refused(self) -> list[str]:
+        """Return a line for each distinct request that the server has refused as invalid."""
+        with suppress(RuntimeError):
+            return list(self.process.call("refused"))
+        return []
+
+    def summary(self, requests: int, refused: Sequence[str]) -> list[str]:
+        """Return the lines for the end of the run, with the requests of all its workers."""
+        lines = [*refusal_lines(refused), *(printable(f"Warning: {each}") for each in dict.fromkeys(self.warnings))]
+        if requests or SERVER_ENDED not in self.warnings:
+            lines.insert(0, count_line(requests, ADVICE, is_required=self.for_ci))
+        return lines
+
 
 def finish(run: SuiteRun) -> None:
     """Print the summary and close the run."""
     run.end_faults("this run")
-    print(*summary(run.requests(), run.warnings), sep="\n", file=sys.stderr)
+    refused = run.refused() if run.has_failed else []
+    print(*run.summary(run.requests(), refused), sep="\n", file=sys.stderr)
     run.close()
-
-
-def summary(requests: int, warnings: Sequence[str]) -> list[str]:
-    """The lines for the end of a run."""
-    advice = "These tests do not call DynamoDB, or they replace botocore's clients with mocks."
-    first = f"Trizone served {counted(requests, 'request')}." if requests else f"{NO_REQUESTS} {advice}"
-    lines = [printable(f"Warning: {each}") for each in dict.fromkeys(warnings)]
-    return [first, *lines] if requests or SERVER_ENDED not in warnings else lines
-
-
-@contextmanager
-def _environment(variables: Mapping[str, str | None]) -> Iterator[None]:
-    before = {name: os.environ.get(name) for name in variables}
-    _set_variables(variables)
-    try:
-        yield
-    finally:
-        _set_variables(before)
-
-
-def _set_variables(variables: Mapping[str, str | None]) -> None:
-    for name, value in variables.items():
-        if value is None:
-            os.environ.pop(name, None)
-            os.unsetenv(name)
-        else:
-            os.environ[name] = value

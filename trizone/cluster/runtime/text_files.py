@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-import codecs
-import errno
-import os
 import re
 import tomllib
 from collections.abc import Callable
-from typing import IO, Any, Final
+from typing import Any, Final
 
+from trizone.cluster.runtime.text_decoding import FILE_BYTES_MAX as FILE_BYTES_MAX
+from trizone.cluster.runtime.text_decoding import TextError as TextError
+from trizone.cluster.runtime.text_decoding import decode_text as decode_text
+from trizone.cluster.runtime.text_decoding import read_limited as read_limited
 from trizone.dynamo.spelling import closest as closest
 from trizone.dynamo.spelling import suggestion as suggestion
 
-FILE_BYTES_MAX: Final = 4 << 20
 KEY_PARTS_MAX: Final = 100
 """Of a dotted key in TOML. The parser's time and memory grow with the square of their number."""
 
@@ -28,33 +28,6 @@ _PASTED: Final = {
     ("\u00a0", "\u202f"): "replace the no-break space there with a plain one",
     ("\u201c", "\u201d", "\u2018", "\u2019"): "replace the curly quotes with straight ones",
 }
-
-
-class TextError(ValueError):
-    """A file cannot be decoded or parsed. The message names the line."""
-
-
-def read_limited(source: str | os.PathLike[str] | IO[bytes], limit: int = FILE_BYTES_MAX) -> bytes:
-    """Return the content of a path or an open file. Raises OSError, also if it has more than `limit` bytes."""
-    if isinstance(source, str | os.PathLike):
-        with open(source, "rb") as file:
-            return read_limited(file, limit)
-    if len(content := source.read(limit + 1)) > limit:
-        raise OSError(errno.EFBIG, f"it is larger than {limit >> 20} MB", getattr(source, "name", None))
-    return content
-
-
-def decode_text(content: bytes) -> str:
-    """The text without a byte order mark and with Unix line ends. Raises TextError.
-
-    Windows PowerShell writes UTF-16 with a byte order mark when output is redirected; everything else must be UTF-8.
-    """
-    encoding = "UTF-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "UTF-8"
-    try:
-        return content.decode(encoding).removeprefix("\ufeff").replace("\r\n", "\n")
-    except UnicodeDecodeError as error:
-        line = content[: error.start].decode(encoding, "replace").count("\n") + 1
-        raise TextError(f"line {line} is not {encoding}") from None
 
 
 def parse_toml(content: bytes, parse_float: Callable[[str], Any] = float) -> dict[str, Any]:

@@ -1,0 +1,64 @@
+"""The modules that `trizone run --pytest` loads into a project need only Python 3.10 and its standard library."""
+
+import ast
+import sys
+
+import pytest
+
+from tests.support.sources import module_of, python_files, tree
+from trizone.suites.outside import is_portable
+
+MODULES = {module_of(path): path for path in python_files("trizone")}
+OF_THE_PROJECT = {"pytest", "_pytest", "boto3", "botocore"}
+AFTER_3_10 = {
+    *("tomllib", "annotationlib", "compression", "Self", "Unpack", "Never", "LiteralString", "NotRequired", "Required"),
+    *("assert_never", "override", "StrEnum", "UTC", "TaskGroup", "ExceptionGroup", "BaseExceptionGroup", "add_note"),
+    *("co_qualname", "co_positions", "file_digest", "batched", "chdir", "process_group"),
+}
+NEED_AN_INSTALLATION = {"trizone.in_process", "trizone.faults", "trizone.cluster.runtime.imports"}
+"""Imported on first use, which then explains that."""
+
+
+def at_run_time(node):
+    """Yield the nodes of a tree, except those that only a type checker reads."""
+    yield node
+    if not (isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING"):
+        for child in ast.iter_child_nodes(node):
+            yield from at_run_time(child)
+
+
+def unportable(module):
+    imported, names = set(), set()
+    for node in at_run_time(module):
+        if isinstance(node, ast.Import):
+            imported |= {each.name for each in node.names}
+        elif isinstance(node, ast.ImportFrom):
+            imported |= {node.module} | {f"{node.module}.{each.name}" for each in node.names} & MODULES.keys()
+        names |= {getattr(node, field, None) for field in ("attr", "module", "name", "arg")}
+        if isinstance(node, ast.Name) and node.id.endswith("ExceptionGroup"):
+            names.add(node.id)
+    available = OF_THE_PROJECT | sys.stdlib_module_names
+    missing = {each for each in imported if not is_portable(each) and each.partition(".")[0] not in available}
+    return missing - NEED_AN_INSTALLATION | names & AFTER_3_10
+
+
+def test_the_portable_modules_need_nothing_else():
+    paths = [path for name, path in MODULES.items() if is_portable(name)]
+    assert "trizone/suites/redirect.py" in paths
+    assert not {path: found for path in paths if (found := unportable(tree(path)))}
+    for path in paths:
+        ast.parse(ast.unparse(tree(path)), path, feature_version=(3, 10))
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "import msgspec",
+        "import tomllib",
+        "from typing import Self",
+        "def f():\n    from trizone.local import ports",
+        "frame.f_code.co_qualname",
+    ],
+)
+def test_the_search_finds_them(source):
+    assert unportable(ast.parse(source))
