@@ -8,12 +8,25 @@ docs/using/faults.md.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Literal, Unpack
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Literal
 
 from trizone.client.fault_client import FaultClient, FaultHandle
-from trizone.cluster.faults.model import Fault, FaultError, FaultStatus, RequestScope
+from trizone.cluster.faults.arguments import FaultError, RequestScope
+
+if TYPE_CHECKING:
+    from typing import Unpack
+
+    from trizone.cluster.faults.model import Fault, FaultStatus
 
 __all__ = ["Fault", "FaultError", "FaultHandle", "FaultStatus", "Faults", "RequestScope"]
+
+
+def __getattr__(name: str) -> Any:
+    """Import `Fault` and `FaultStatus` lazily, since `trizone run --pytest` brings no dependency into a project."""
+    if name in ("Fault", "FaultStatus"):
+        return getattr(import_module("trizone.cluster.faults.model"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 class Faults(FaultClient):

@@ -15,7 +15,13 @@ AFTER_3_10 = {
     *("assert_never", "override", "StrEnum", "UTC", "TaskGroup", "ExceptionGroup", "BaseExceptionGroup", "add_note"),
     *("co_qualname", "co_positions", "file_digest", "batched", "chdir", "process_group"),
 }
-NEED_AN_INSTALLATION = {"trizone.in_process", "trizone.faults", "trizone.cluster.runtime.imports"}
+NEED_AN_INSTALLATION = {
+    "trizone.in_process",
+    "trizone.client.cluster_client",
+    "trizone.client.router_client",
+    "trizone.client.target",
+    "trizone.cluster.runtime.imports",
+}
 """Imported on first use, which then explains that."""
 
 

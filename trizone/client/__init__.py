@@ -6,10 +6,9 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from trizone.client.target import Target, locate
-
 if TYPE_CHECKING:
     from trizone.client.cluster_client import ClusterClient
+    from trizone.client.target import Target
 
 
 def connect(target: Target, variables: Mapping[str, str] | None = None) -> ClusterClient:
@@ -21,4 +20,6 @@ def connect(target: Target, variables: Mapping[str, str] | None = None) -> Clust
 
 def client_for(arguments: Namespace) -> ClusterClient:
     """Return a client of the cluster that a command's options name."""
+    from trizone.client.target import locate  # late, because a project without Trizone imports `fault_client`
+
     return connect(locate(arguments))

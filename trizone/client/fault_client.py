@@ -6,12 +6,15 @@ import argparse
 import builtins
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any
 
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
-from trizone.cluster.faults.model import FaultError, FaultStatus, key_option
+from trizone.cluster.faults.arguments import FaultError, key_option
 from trizone.errors import ClientError
+
+if TYPE_CHECKING:
+    from typing import Self
+
+    from trizone.cluster.faults.model import FaultStatus
 
 
 class FaultHandle:
@@ -62,6 +65,9 @@ class FaultClient:
     """The calls that all kinds of faults share. `Faults` describes the arguments."""
 
     def __init__(self, endpoint: str, credentials: tuple[str, str] | None = None, region: str | None = None) -> None:
+        from trizone.client.router_client import RouterClient  # late, because a suite's faults need no dependency
+        from trizone.client.target import parse_endpoint
+
         variables = {"AWS_REGION": region} if region else {}
         if credentials:
             key, secret = credentials
@@ -83,8 +89,7 @@ class FaultClient:
         """
         if isinstance(key := options.get("key"), Mapping):
             options["key"] = {name: key_option(value) for name, value in key.items()}
-        with _as_fault_error():
-            return FaultHandle(self, self._router.add_fault(kind, **options))
+        return FaultHandle(self, self._add(kind, options))
 
     def list(self) -> builtins.list[FaultStatus]:
         """Return the active faults, oldest first.
@@ -115,6 +120,10 @@ class FaultClient:
             FaultError: The cluster does not answer, or refuses the request.
         """
         return self._request("DELETE", id_)
+
+    def _add(self, kind: str, options: dict[str, Any]) -> int:
+        with _as_fault_error():
+            return self._router.add_fault(kind, **options)
 
     def _request(self, method: str, id_: int | None) -> builtins.list[FaultStatus]:
         with _as_fault_error():

@@ -3,24 +3,30 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import re
 import socket
 from collections import deque
+from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import msgspec
 import orjson
+from msgspec.structs import asdict
 
 from trizone.client.router_client import RouterClient
-from trizone.cluster.faults.model import REQUEST_KINDS
+from trizone.client.target import Endpoint, parse_endpoint
+from trizone.cluster.faults.model import REQUEST_KINDS, FaultError
 from trizone.cluster.runtime.clock import AdvancingClock
 from trizone.dynamo.errors import ApiError
-from trizone.local.aws_environment import region_in
+from trizone.errors import ClientError
+from trizone.local.aws_environment import DUMMY_KEY, region_in
 from trizone.local.progress import ignore_progress
+from trizone.local.terminal import printable
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.single_process.addressing import Owner
 from trizone.single_process.front import Front
@@ -35,8 +41,10 @@ if TYPE_CHECKING:
 NEVER_SECONDS: Final = 10**9
 """Suites freeze time in the past, so their items would expire at once."""
 LATEST_MAX: Final = 10
+COMMAND_BYTES_MAX: Final = 16 << 20
 SHOWN_BYTES: Final = 600
 _CREATING: Final = (b"CreateTable", b"RestoreTable", b"ImportTable")
+_Result = TypeVar("_Result")
 _TABLE_ID: Final = re.compile(rb'"TableId":"([^"]+)"')
 
 
@@ -47,8 +55,8 @@ async def serve_suite(port: socket.socket, control: socket.socket, *, strict: st
     )
     prepare_process(options)
     front = Front(options)
-    commands = _SuiteCommands(front)
-    reader, writer = await asyncio.open_unix_connection(sock=control)
+    commands = _SuiteCommands(front, parse_endpoint(f"http://127.0.0.1:{port.getsockname()[1]}"))
+    reader, writer = await asyncio.open_unix_connection(sock=control, limit=COMMAND_BYTES_MAX)
     async with front.serving(port):
         with closing(writer), suppress(ConnectionError):
             while line := await reader.readline():
@@ -57,6 +65,8 @@ async def serve_suite(port: socket.socket, control: socket.socket, *, strict: st
                     reply = number, await getattr(commands, name)(**arguments), ""
                 except ApiError as error:
                     reply = number, None, error.message
+                except (ClientError, FaultError) as error:
+                    reply = number, None, printable(str(error))
                 writer.write(orjson.dumps(reply) + b"\n")
     await front.close()
 
@@ -68,7 +78,8 @@ def _load_seed(seed: str, client: RouterClient) -> None:
 
 
 class _SuiteCommands:
-    def __init__(self, front: Front) -> None:
+    def __init__(self, front: Front, endpoint: Endpoint) -> None:
+        self._endpoint = endpoint
         self._front = front
         self._tenants = front.tenants
         self._latest: deque[bytes] = deque(maxlen=LATEST_MAX)
@@ -145,6 +156,22 @@ class _SuiteCommands:
     async def regions(self, table: str) -> list[str]:
         """The regions in use, or those with this table."""
         return [each.owner.region for each, tables in await self._tables() if not table or table in tables]
+
+    async def add_fault(self, region: str, fault: str) -> int:
+        """Set a fault in the region, and return its id. `fault` has its kind and options, as JSON with any values."""
+        kind, options = json.loads(fault)
+        return await self._ask(region, lambda router: router.add_fault(kind, **options))
+
+    async def faults(self, region: str, method: str, id_: int | None) -> list[dict[str, Any]]:
+        """GET or DELETE one of the region's faults or all. The statuses have all their members."""
+        statuses = await self._ask(region, lambda router: router.faults(method, id_))
+        return [asdict(each) | {"fault": asdict(each.fault)} for each in statuses]
+
+    async def _ask(self, region: str, call: Callable[[RouterClient], _Result]) -> _Result:
+        """Call the server at its own port, so that a check sees the faults of the suite."""
+        variables = {**DUMMY_KEY, "AWS_SESSION_TOKEN": "", "AWS_REGION": region}
+        with closing(RouterClient(self._endpoint, variables)) as router:
+            return await asyncio.to_thread(call, router)
 
     async def end_faults(self) -> list[str]:
         """End all faults, and describe those that were never hit."""

@@ -18,6 +18,8 @@ from typing import Any, Final
 
 PORTABLE: Final = (
     *("trizone", "trizone.errors", "trizone.pytest_plugin", "trizone.suite", "trizone.suites", "trizone.suites.*"),
+    *("trizone.faults", "trizone.client", "trizone.client.fault_client"),
+    *("trizone.cluster.faults", "trizone.cluster.faults.arguments"),
     *("trizone.check", "trizone.check.candidates", "trizone.check.case", "trizone.check.comparison"),
     *("trizone.check.model", "trizone.check.report", "trizone.check.search", "trizone.check.session"),
     *("trizone.check.verdicts", "trizone.launcher", "trizone.launcher.parent"),
@@ -33,7 +35,7 @@ LOADED_FILE: Final = "loaded"
 """Appears beside the copy when a pytest has loaded it."""
 NEEDS_INSTALLATION: Final = (
     "This needs Trizone in the project's own environment: `trizone run --pytest` provides only the plugin, without "
-    "clusters and faults in the test's process."
+    "clusters in the test's process."
 )
 
 

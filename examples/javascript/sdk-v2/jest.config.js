@@ -1,1 +1,1 @@
-module.exports = { setupFiles: ["./trizone.js", "./trizone-v2.js"] };
+module.exports = { setupFiles: ["./trizone.js"] };

@@ -70,8 +70,10 @@ def test_an_old_project_runs_its_suite_and_the_check_without_a_new_package(tmp_p
     before = subprocess.check_output([python, "-m", "pip", "freeze"], text=True)
     assert "protobuf==3." in before
     command = ("env", "PYTEST_DISABLE_PLUGIN_AUTOLOAD=", "sh", "-c", 'PYTHONPATH="${PYTHONPATH#*:}" "$@"', "-", python)
-    output = run_suite(tmp_path / "suite", *RUN, "--", *command, "-m", "pytest", "-q", "-n2", "on_moto.py")
-    assert "\n21 passed" in output, output
+    output = run_suite(
+        tmp_path / "suite", *RUN, "--", *command, "-m", "pytest", "-q", "-n2", "on_moto.py", "-k", "not a_cluster"
+    )
+    assert "\n20 passed" in output, output
     tests = ("-m", "pytest", "shop_tests.py", "-k", "not mapping")
     checked = check(tmp_path / "checked", "--", *command, *tests, command=(*RUN, "--check"))
     expected = marked("batches.py", "pages.py", "writes.py", "reads.py", "handlers.py")

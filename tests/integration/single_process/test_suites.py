@@ -64,7 +64,7 @@ def test_it(request):
 
 def test_a_suite_for_moto_runs_unchanged(tmp_path):
     output = run_suite(tmp_path, *PYTEST, "--trizone", "on_moto.py")
-    assert re.search(r"Trizone served \d\d requests\.\n21 passed", output), output
+    assert re.search(r"Trizone served \d\d requests\.\n22 passed", output), output
     assert "in a test run, which has ended" in output
 
 

@@ -19,7 +19,7 @@ from botocore.exceptions import ReadTimeoutError
 from moto import mock_aws
 from shop import AT_IMPORT, KEY, cached, charge, create, definition, fresh, tables
 
-from trizone import Cluster
+from trizone.faults import FaultError
 
 twice = pytest.mark.usefixtures("two_runs")
 
@@ -123,6 +123,16 @@ def test_faults_reach_the_applications_region(trizone_faults, monkeypatch):
     assert (lost.hits, tables(client)) == (1, [])
 
 
+def test_a_killed_node_is_named_and_wrong_faults_are_refused(trizone_client, trizone_faults):
+    create(client=trizone_client)
+    killed = trizone_faults.kill(table="orders")
+    assert charge() == 1
+    assert [(each.fault.kind, each.fault.node) for each in trizone_faults.list()] == [("kill", killed.node)]
+    for wrong in ({"next": 0}, {"next": 10**400}, {"table": "\ud800"}, {"seconds": float("nan")}, {"table": object()}):
+        with pytest.raises(FaultError):
+            trizone_faults.throttle(**wrong)
+
+
 @twice
 def test_the_client_fixture_starts_empty_without_a_mock(trizone_client):
     create(client=trizone_client)
@@ -161,6 +171,8 @@ def test_a_cluster_fixture_keeps_its_client_and_faults(trizone_cluster, trizone_
 
 
 def test_a_cluster_of_the_tests_own_keeps_its_requests(monkeypatch):
+    from trizone import Cluster  # a project without Trizone runs the other tests
+
     with Cluster(credentials=(key := "AKIDEXAMPLEEXAMPLE", secret := "secret" * 6)) as cluster:
         monkeypatch.setenv("AWS_ENDPOINT_URL", cluster.endpoint)
         create(client=fresh("us-east-1", aws_access_key_id=key, aws_secret_access_key=secret))

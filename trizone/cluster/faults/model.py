@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Iterable, Mapping
-from decimal import Decimal
-from typing import Annotated, Any, Final, Literal, NamedTuple, TypedDict
+from typing import Annotated, Any, Final, Literal, NamedTuple
 
 import msgspec
 from msgspec import Meta
 
+from trizone.cluster.faults.arguments import FaultError as FaultError
 from trizone.cluster.runtime.text_files import closest, suggestion
 
 PATH: Final = "/trizone/faults"
@@ -27,10 +26,6 @@ DEFAULT_PERIOD_S: Final = 0.5
 
 _Name = Annotated[str, Meta(min_length=1, max_length=4096)]
 _Count = Annotated[int, Meta(ge=1, le=10**9)]
-
-
-class FaultError(ValueError):
-    """A fault cannot be set, listed or cleared. The text is one sentence for the user."""
 
 
 class Fault(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -68,27 +63,6 @@ class Fault(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
     def __str__(self) -> str:
         shown = (f"{name}={each:g}" if type(each) is float else f"{name}={each}" for name, each in self.options.items())
         return " ".join((self.kind, *shown))
-
-
-class RequestScope(TypedDict, total=False):
-    """The keyword arguments that limit a fault. By default it affects all reads and writes of items until it is
-    cleared.
-
-    Args:
-        table: Affect only requests for this table.
-        operation: Affect only this operation, such as "PutItem".
-        key: Affect only this partition key or whole key, as plain values or attribute values. It needs `table`.
-        attempts: With "first", spare the SDK's retries, so that each call is affected once.
-        next: End after this many requests.
-        seconds: End after this time.
-    """
-
-    table: str
-    operation: str
-    key: Mapping[str, Any]
-    attempts: Literal["all", "first"]
-    next: int
-    seconds: float
 
 
 class FaultStatus(msgspec.Struct, frozen=True):
@@ -261,15 +235,6 @@ def fault_from(fields: object) -> Fault:
         return msgspec.convert(fields, Fault)
     except msgspec.ValidationError as error:
         raise FaultError(f"The fault {name} has a wrong value: {str(error).replace('$.', '')}.") from None
-
-
-def key_option(value: Any) -> Any:
-    """Convert a key value of boto3's client or resource for `Fault.key`: binary to base64, and numbers to text."""
-    if isinstance(value, Mapping) and list(value) in (["S"], ["N"], ["B"]):
-        (value,) = value.values()
-    if isinstance(value, bytearray) or hasattr(value, "__bytes__"):
-        return base64.b64encode(bytes(value)).decode()
-    return str(value) if type(value) in (int, Decimal) else value
 
 
 def check_known(noun: str, name: str, known: Iterable[str]) -> None:
