@@ -6,7 +6,9 @@ Everything that starts a user's program uses them: `trizone run`, scenarios, han
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -32,6 +34,10 @@ _HIDDEN: Final = (
 """The beginnings of the names."""
 _TOX_SECTIONS: Final = ("testenv", "env_run_base", "tool.tox.env_run_base")
 """What all environments inherit, in tox.ini, tox.toml and pyproject.toml."""
+_TOX_FILES: Final = ("tox.ini", "setup.cfg", "tox.toml", "pyproject.toml")
+_TOX_BYTES_MAX: Final = 1 << 20
+_TOX_ENVIRONMENT: Final = re.compile(r"""\[((?:testenv:|env\.|tool\.tox\.env\.)[\w."'-]+)\]""")
+_TOX_PASS_ENV: Final = re.compile(r"pass_?env\s*[=:]")
 
 
 def region_in(environment: Mapping[str, str]) -> str:
@@ -76,8 +82,22 @@ def node_preload(inherited: Mapping[str, str], file: Path = NODE_HOOK) -> dict[s
 def through_task_runners(inherited: Mapping[str, str], names: Collection[str]) -> dict[str, str]:
     """Return the variables that make tox and Turborepo pass on those with these names, which they would drop."""
     passed = ",".join((*names, "TOX_OVERRIDE", "TURBO_ENV_MODE"))
-    overrides = ";".join(f"{section}.pass_env+={passed}" for section in _TOX_SECTIONS)
+    overrides = ";".join(f"{section}.pass_env+={passed}" for section in _tox_sections())
     return {"TOX_OVERRIDE": extended(inherited.get("TOX_OVERRIDE", ""), ";", overrides), "TURBO_ENV_MODE": "loose"}
+
+
+def _tox_sections() -> list[str]:
+    """Return the sections that decide what tox passes on. An environment's own `pass_env` replaces the inherited."""
+    sections = list(_TOX_SECTIONS)
+    for name in filter(os.path.isfile, _TOX_FILES):
+        header = None
+        with suppress(OSError), open(name, encoding="utf-8-sig", errors="replace") as file:
+            for line in file.read(_TOX_BYTES_MAX).splitlines():
+                if line.startswith("["):
+                    header = _TOX_ENVIRONMENT.match(line)
+                elif header and _TOX_PASS_ENV.match(line.lstrip()):
+                    sections.append(re.sub("[\"']", "", header[1]))
+    return sections
 
 
 def extended(value: str, separator: str, addition: str) -> str:

@@ -60,7 +60,7 @@ async def serve_suite(port: socket.socket, control: socket.socket, *, strict: st
     async with front.serving(port):
         with closing(writer), suppress(ConnectionError):
             while line := await reader.readline():
-                number, options.default_key, name, arguments = orjson.loads(line)
+                number, options.default_key, name, arguments = json.loads(line)  # orjson refuses surrogates
                 try:
                     reply = number, await getattr(commands, name)(**arguments), ""
                 except ApiError as error:

@@ -15,6 +15,7 @@ from tests.support.suites.running import run_python, run_suite
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 RUN = ("trizone", "run", "--pytest")
+WITHOUT_CHECKOUT = ("sh", "-c", 'PYTHONPATH="${PYTHONPATH#*:}" "$@"', "-")
 IN_A_TEST_CASE = """
 import shop, unittest
 from moto import mock_aws
@@ -25,11 +26,14 @@ class Test(unittest.TestCase):
         assert shop.charge() == 1
 """
 SHOWS = 'echo "got $AWS_ENDPOINT_URL_DYNAMODB $AWS_SHARED_CREDENTIALS_FILE $MINE"'
+TOX_SECTION = f"skip_install = true\nallowlist_externals = sh\ncommands = sh -c '{SHOWS}'"
 TOX_TABLE = f'skip_install = true\nallowlist_externals = ["sh"]\ncommands = [["sh", "-c", {json.dumps(SHOWS)}]]'
 TOX_FILES = {
-    "testenv": ("tox.ini", f"[testenv]\nskip_install = true\nallowlist_externals = sh\ncommands = sh -c '{SHOWS}'"),
+    "testenv": ("tox.ini", f"[testenv]\n{TOX_SECTION}"),
     "env_run_base": ("tox.toml", f"[env_run_base]\n{TOX_TABLE}"),
     "tool.tox.env_run_base": ("pyproject.toml", f"[tool.tox.env_run_base]\n{TOX_TABLE}"),
+    "testenv:py": ("tox.ini", f"[testenv]\n{TOX_SECTION}\n[testenv:py]\npassenv = OTHER"),
+    "tool.tox.env.py": ("pyproject.toml", f'[tool.tox.env."py"]\n{TOX_TABLE}\npass_env = ["OTHER"]'),
 }
 WITH_SDK_V2 = """
 require("dns").lookup = () => process.exit(9);
@@ -69,7 +73,7 @@ def python():
 def test_an_old_project_runs_its_suite_and_the_check_without_a_new_package(tmp_path, python):
     before = subprocess.check_output([python, "-m", "pip", "freeze"], text=True)
     assert "protobuf==3." in before
-    command = ("env", "PYTEST_DISABLE_PLUGIN_AUTOLOAD=", "sh", "-c", 'PYTHONPATH="${PYTHONPATH#*:}" "$@"', "-", python)
+    command = ("env", "PYTEST_DISABLE_PLUGIN_AUTOLOAD=", *WITHOUT_CHECKOUT, python)
     output = run_suite(
         tmp_path / "suite", *RUN, "--", *command, "-m", "pytest", "-q", "-n2", "on_moto.py", "-k", "not a_cluster"
     )
@@ -86,7 +90,9 @@ def test_an_old_project_runs_its_suite_and_the_check_without_a_new_package(tmp_p
 def test_a_version_of_pytest_works_or_is_named(tmp_path, version, text):
     python = old_python(f"pytest-{version}", f"pytest=={version}", "boto3", "moto[dynamodb]")
     (tmp_path / "test_it.py").write_text(IN_A_TEST_CASE)
-    assert text in (output := run_suite(tmp_path, *RUN, "--check", "--", python, "-m", "pytest")), output
+    assert text in (output := run_suite(tmp_path, *RUN, "--check", "--", *WITHOUT_CHECKOUT, python, "-m", "pytest")), (
+        output
+    )
 
 
 @pytest.mark.parametrize("section", TOX_FILES)
