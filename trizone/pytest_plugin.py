@@ -94,7 +94,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Declare the marker `trizone_seed`, and start the redirection if that is still to do. pytest calls this hook.
+    """Declare the markers, and start the redirection if that is still to do. pytest calls this hook.
 
     Args:
         config: pytest's configuration.
@@ -103,6 +103,7 @@ def pytest_configure(config: pytest.Config) -> None:
         pytest.UsageError: --trizone or --trizone-reset is used on Windows.
     """
     config.addinivalue_line("markers", f"{SEED}(folder): the seed of this test's trizone_cluster; None for no seed")
+    config.addinivalue_line("markers", "trizone_off: leave this test's DynamoDB calls to its mock under --trizone")
     _redirect_if_asked(config, config.option)  # if a conftest.py has loaded this plugin
 
 
@@ -118,6 +119,7 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
         if not hasattr(pytest, "StashKey"):
             raise pytest.UsageError(f"--trizone needs pytest 7.0 or later, and this is pytest {pytest.__version__}.")
         from trizone.suites import pytest_hooks
+        from trizone.suites.pytest_marker import MarkerPlugin
         from trizone.suites.run import SuiteRun
 
         is_lenient = getattr(arguments, _LENIENT, False) or config.getini(_LENIENT)
@@ -127,6 +129,7 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
         config.stash[pytest_hooks.PLUGIN] = plugin
         config.pluginmanager.register(plugin, _SUITE)
         config.pluginmanager.register(pytest_hooks)
+        config.pluginmanager.register(MarkerPlugin(run))
         if "trizone_check" in enabled:
             from trizone.suites.pytest_check import register_check
 

@@ -8,16 +8,17 @@ from __future__ import annotations
 
 import atexit
 import os
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from trizone.local.aws_environment import region_in
 from trizone.suites.redirect import refuse_late_calls
-from trizone.suites.run import SuiteRun, finish
+from trizone.suites.run import OFF, SuiteRun, finish
 
 if TYPE_CHECKING:
     from trizone.faults import Faults
 
-__all__ = ["SuiteServer", "install", "server"]
+__all__ = ["SuiteServer", "install", "off", "server"]
+_Test = TypeVar("_Test")
 
 
 class SuiteServer:
@@ -105,6 +106,18 @@ def server() -> SuiteServer:
     if SuiteRun.current is None:
         raise RuntimeError("This needs pytest --trizone, python -m trizone.unittest or trizone.suite.install().")
     return SuiteServer(SuiteRun.current)
+
+
+def off(test: _Test) -> _Test:
+    """Leave a test's DynamoDB calls to its mock, as pytest's marker `trizone_off` does, and return the test.
+
+    Both pytest and `python -m trizone.unittest` follow this decorator. A call that would reach AWS fails.
+
+    Args:
+        test: A test function, method or class.
+    """
+    setattr(test, OFF, True)
+    return test
 
 
 def install(*, strict: bool = True) -> SuiteServer:

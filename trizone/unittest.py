@@ -10,10 +10,11 @@ import atexit
 import os
 import sys
 import unittest
+from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Any
 
-from trizone.suites.run import SuiteRun, finish
+from trizone.suites.run import OFF, SuiteRun, finish
 
 __all__ = ["main"]
 
@@ -69,6 +70,10 @@ def _runner(run: SuiteRun, *, resets: bool) -> type[unittest.TextTestRunner]:
             if resets:
                 current_test.enter_context(run.tables.temporary_tables())
             current_test.callback(run.end_faults, test.id())
+            method = getattr(test, test._testMethodName, None)
+            current_test.callback(
+                run.leave_to_mock, run.leave_to_mock(any(hasattr(each, OFF) for each in (test, method)))
+            )
             super().startTest(test)
 
         def stopTest(self, test: unittest.TestCase) -> None:  # noqa: N802
@@ -82,6 +87,21 @@ def _runner(run: SuiteRun, *, resets: bool) -> type[unittest.TextTestRunner]:
     class Runner(unittest.TextTestRunner):
         resultclass: Any = Result
 
+    def on_side_of(test_class: Any, original: Callable[..., None], *arguments: Any) -> None:
+        before = run.leave_to_mock(hasattr(test_class, OFF))
+        try:
+            original(*arguments)
+        finally:
+            run.leave_to_mock(before)
+
+    def set_up_class(original: Callable[..., None], suite: object, test: object, result: Any) -> None:
+        on_side_of(type(test), original, suite, test, result)
+
+    def tear_down_class(original: Callable[..., None], suite: object, test: object, result: Any) -> None:
+        on_side_of(getattr(result, "_previousTestClass", None), original, suite, test, result)
+
+    run.patches.wrap("unittest.suite", "TestSuite._handleClassSetUp", set_up_class)
+    run.patches.wrap("unittest.suite", "TestSuite._tearDownPreviousClass", tear_down_class)
     return Runner
 
 

@@ -24,6 +24,7 @@ from trizone.cluster.faults.messages import StoppedNodes
 from trizone.cluster.faults.slow_disk import SyncDelay
 from trizone.cluster.ids import cluster_id, zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
+from trizone.cluster.objects.storage import BUCKETS
 from trizone.cluster.runtime.clock import Clock, SystemClock
 from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
@@ -97,6 +98,8 @@ class Services:
         self._adding_followers = asyncio.Lock()
         self._region = region
         self._folder = folder
+        self.buckets_folder = (folder / "archive" / BUCKETS).absolute()
+        """Has the buckets, unless the settings name another archive or an S3 endpoint."""
         of_keys = {name: value for name, value in (router_settings or {}).items() if name in KEY_SETTINGS}
         self.node_settings: dict[str, Any] = {"log_segment_bytes": SEGMENT_BYTES, **of_keys, **node_settings}
         named = {name: value for name, value in (router_settings or {}).items() if name.startswith(("archive", "s3_"))}

@@ -10,7 +10,7 @@ import socket
 from collections import deque
 from collections.abc import Callable
 from contextlib import closing, suppress
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
@@ -20,6 +20,7 @@ from msgspec.structs import asdict
 
 from trizone.client.router_client import RouterClient
 from trizone.client.target import Endpoint, parse_endpoint
+from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.faults.model import REQUEST_KINDS, FaultError
 from trizone.cluster.runtime.clock import AdvancingClock
 from trizone.dynamo.errors import ApiError
@@ -28,6 +29,7 @@ from trizone.local.aws_environment import DUMMY_KEY, region_in
 from trizone.local.progress import ignore_progress
 from trizone.local.terminal import printable
 from trizone.router.http.messages import HttpRequest, HttpResponse
+from trizone.router.transfers.transfer import BULK_PUT, EXPORT, IMPORT
 from trizone.single_process.addressing import Owner
 from trizone.single_process.front import Front
 from trizone.single_process.options import ServerOptions
@@ -36,6 +38,7 @@ from trizone.single_process.tenant import Tenant
 from trizone.suites.child import MOCKED_HEADER, ResetScope, moto_account
 
 if TYPE_CHECKING:
+    from trizone.single_process.mock_tables import MockTables
     from trizone.single_process.monitor import Monitor
 
 NEVER_SECONDS: Final = 10**9
@@ -43,6 +46,9 @@ NEVER_SECONDS: Final = 10**9
 LATEST_MAX: Final = 10
 COMMAND_BYTES_MAX: Final = 16 << 20
 SHOWN_BYTES: Final = 600
+TRANSFER_WAIT_S: Final = 60
+POLL_S: Final = 0.01
+_TRANSFERS: Final = (EXPORT, IMPORT, BULK_PUT)
 _CREATING: Final = (b"CreateTable", b"RestoreTable", b"ImportTable")
 _Result = TypeVar("_Result")
 _TABLE_ID: Final = re.compile(rb'"TableId":"([^"]+)"')
@@ -149,6 +155,34 @@ class _SuiteCommands:
             with suppress(ApiError):  # its seed has failed
                 found.append((tenant, await tenant.tables()))
         return found
+
+    async def deploy_stack_table(self, region: str, name: str, resource: str, earlier_name: str | None) -> str:
+        """Deploy a table that ends with the mock, as `MockTables.deploy` does. Return its stream's label, or ""."""
+        table = await self._mock_tables.deploy(self._tenants.of(Owner("", region)), name, resource, earlier_name)
+        self._of_mock.add(table.table_id)
+        return table.stream.label if table.stream else ""
+
+    async def delete_stack_table(self, region: str, name: str) -> None:
+        await self._mock_tables.delete(self._tenants.of(Owner("", region)), name)
+
+    @cached_property
+    def _mock_tables(self) -> MockTables:
+        from trizone.single_process.mock_tables import MockTables  # late, so that other suites start sooner
+
+        return MockTables()
+
+    async def buckets_folder(self, region: str) -> str:
+        """The folder in which each of the region's buckets is a folder."""
+        return str((await self._tenants.of(Owner("", region)).services()).buckets_folder)
+
+    async def wait_for_transfers(self, region: str) -> bool:
+        """Wait until the region's imports, exports and bulk puts have ended. Return False if that takes too long."""
+        catalog = (await self._tenants.of(Owner("", region)).services()).router.catalog
+        for _ in range(round(TRANSFER_WAIT_S / POLL_S)):
+            if not any(job.running and job.kind in _TRANSFERS for job in JOBS.all(catalog.topology.records).values()):
+                return True
+            await asyncio.sleep(POLL_S)
+        return False
 
     async def advance_clock(self, seconds: float) -> float:
         return await self._tenants.advance_clock("", seconds)

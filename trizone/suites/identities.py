@@ -16,11 +16,15 @@ _REAL_UUID4: Final = uuid.uuid4
 _Method: TypeAlias = Callable[..., Any]
 
 
-def patch_identities(patches: Patches) -> None:
-    """Patch botocore and aiobotocore alike."""
+def patch_identities(patches: Patches, is_off: Callable[[], bool]) -> None:
+    """Patch botocore and aiobotocore alike. A test that `is_off` signs as usual, since moto tells accounts by that."""
+
+    def sign(original: _Method, *arguments: Any, **keywords: Any) -> Any:
+        return original(*arguments, **keywords) if is_off() else _sign(original, *arguments, **keywords)
+
     patches.wrap("botocore.regions", "EndpointRulesetResolver._resolve_param_as_builtin", _resolve)
     for library, prefix in (("botocore", ""), ("aiobotocore", "Aio")):
-        patches.wrap(f"{library}.signers", f"{prefix}RequestSigner.sign", _sign)
+        patches.wrap(f"{library}.signers", f"{prefix}RequestSigner.sign", sign)
         patches.wrap(f"{library}.client", f"{prefix}BaseClient._emit_api_params", _add_token)
 
 

@@ -30,6 +30,7 @@ AWS_DOMAINS: Final = (".amazonaws.com", ".amazonaws.com.cn", ".api.aws")
 MOTO_STUBBER: Final = "moto.core.botocore_stubber"
 ENDPOINT_FROM_VARIABLE: Final = "ConfiguredEndpointProvider._get_endpoint_url_environment_service"
 RUN_HAS_ENDED: Final = "This process has sent its DynamoDB calls to Trizone in a test run, which has ended."
+LEFT_TO_NO_MOCK: Final = "This test is left to its mock, but no mock has answered this call, which would reach AWS."
 _Method: TypeAlias = Callable[..., Any]
 
 
@@ -42,12 +43,15 @@ class Redirect:
         self.origin: Callable[[int], str] | None = None
         """For a check: gives the origin header, for the port of the test's own cluster or 0. The server then relays
         the requests for such clusters, so that it sees them too."""
+        self.is_off = False
+        """Whether the running test is left to its mock."""
         self._server = server
         self._warn = warn
         self._endpoints: WeakSet[Any] = WeakSet()
         self._unpatched: tuple[object, ...] = ()
         patches.wrap("botocore.endpoint", "Endpoint.prepare_request", self._prepare, is_required=True)
         patches.wrap("botocore.httpsession", "URLLib3Session.send", self._send)
+        patches.wrap("aiobotocore.httpsession", "AIOHTTPSession.send", _send_unless_withheld)
         patches.wrap("botocore.httpsession", "ProxyConfiguration.proxy_url_for", self._proxy_for)
         patches.wrap("botocore.configprovider", ENDPOINT_FROM_VARIABLE, self._hide)
         patches.wrap("botocore.args", "ClientArgsCreator._ignore_configured_endpoint_urls", self._ignores_endpoints)
@@ -64,6 +68,9 @@ class Redirect:
         prepared = original(endpoint, request)
         if endpoint._endpoint_prefix not in SERVICES:
             return prepared
+        if self.is_off and not prepared.url.startswith(f"{self._server.endpoint}/"):
+            prepared.trizone_is_withheld = _is_for_aws(prepared)
+            return prepared
         is_own = is_own_cluster(prepared.url)
         if self.origin is not None and (not is_own or prepared.url.startswith("http://127.0.0.1:")):
             prepared.headers[ORIGIN_HEADER] = self.origin((urlsplit(prepared.url).port or 0) if is_own else 0)
@@ -73,7 +80,7 @@ class Redirect:
             return prepared
         self.region = region = request.context.get("client_region") or _signed_region(prepared)
         self._endpoints.add(endpoint)
-        if is_mocking() or (urlsplit(prepared.url).hostname or "").endswith(AWS_DOMAINS):
+        if is_mocking() or _is_for_aws(prepared):
             prepared.headers[MOCKED_HEADER] = b"1"
         is_create = ".CreateTable" in repr(prepared.headers.get("X-Amz-Target"))
         if is_create and (body := capacities.on_demand_if_null(prepared.body)):
@@ -91,7 +98,7 @@ class Redirect:
 
     def _send(self, original: _Method, session: Any, request: Any) -> Any:
         if not self._is_redirected(request):
-            return original(session, request)
+            return _send_unless_withheld(original, session, request)
         from botocore.awsrequest import AWSResponse
 
         status, headers, body = self._post(request)
@@ -145,6 +152,16 @@ class Redirect:
 class _ReplyBody(BytesIO):
     def stream(self) -> Iterator[bytes]:
         yield self.read()
+
+
+def _is_for_aws(request: Any) -> bool:
+    return (urlsplit(request.url).hostname or "").endswith(AWS_DOMAINS)
+
+
+def _send_unless_withheld(original: _Method, session: Any, request: Any) -> Any:
+    if getattr(request, "trizone_is_withheld", False):
+        raise RuntimeError(LEFT_TO_NO_MOCK)
+    return original(session, request)
 
 
 def refuse_late_calls() -> None:

@@ -14,12 +14,16 @@ from trizone.suites.child import ServerProcess
 from trizone.suites.environments import ChildEnvironments, changed_environment, hidden_keys, set_variables
 from trizone.suites.identities import patch_identities
 from trizone.suites.lifetimes import TableLifetimes
+from trizone.suites.moto_buckets import MotoBuckets
+from trizone.suites.moto_stacks import MotoStacks
 from trizone.suites.patches import Patches
 from trizone.suites.redirect import Redirect
 from trizone.suites.summary import count_line, refusal_lines
 
 ADVICE: Final = "These tests do not call DynamoDB, or they replace botocore's clients with mocks."
 SERVER_ENDED: Final = "Trizone's server ended before the tests did, so its requests are not counted."
+OFF: Final = "trizone_off"
+"""The marker, and the attribute of a test or its class, that leaves it to its mock."""
 
 
 class SuiteRun:
@@ -42,7 +46,9 @@ class SuiteRun:
         self.tables = TableLifetimes(self.process, patches)
         self._redirect = Redirect(self.process, patches, self.warnings.append)
         stack.callback(self._redirect.close)
-        patch_identities(patches)
+        patch_identities(patches, self._is_off)
+        MotoStacks(self.process, patches, self._is_off, self.warnings.append)
+        MotoBuckets(self.process, patches, self._is_off, self.warnings.append)
         stack.enter_context(changed_environment({"AWS_EC2_METADATA_DISABLED": "true"}))
         if for_ci:
             stack.enter_context(hidden_keys(patches))
@@ -55,6 +61,14 @@ class SuiteRun:
     def close(self) -> None:
         """Undo the patches and stop the server."""
         self._stack.close()
+
+    def leave_to_mock(self, is_off: bool) -> bool:
+        """Stop or resume the redirection of this process's calls, and return the previous state."""
+        before, self._redirect.is_off = self._redirect.is_off, is_off
+        return before
+
+    def _is_off(self) -> bool:
+        return self._redirect.is_off
 
     def label_requests(self, origin: Callable[[int], str]) -> None:
         """Give each request the header that a check needs; see `Redirect.origin`."""

@@ -15,7 +15,11 @@ pytestmark = pytest.mark.timeout(900)
 @pytest.fixture(scope="module")
 def python():
     own = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
-    client = Client("python-suites", "", python=(*own, "pytest", "aioboto3", "pynamodb", "moto", "flask", "flask-cors"))
+    client = Client(
+        "python-suites",
+        "",
+        python=(*own, "pytest", "aioboto3", "pynamodb", "moto[cloudformation]", "flask", "flask-cors"),
+    )
     try:
         prepare(client, folder := HOME / client.name)
     except NotHereError as error:
@@ -25,8 +29,15 @@ def python():
 
 def test_a_suite_with_other_clients_runs_unchanged(tmp_path, python):
     output = run_suite(tmp_path, *PYTEST, "--trizone", "asynchronous.py", python=python)
-    assert "\n6 passed" in output, output
+    assert "\n8 passed" in output, output
     assert output.count("Warning: tables with null capacities") == 1
+
+
+def test_tables_come_from_motos_cloudformation(tmp_path, python):
+    output = run_suite(tmp_path, *PYTEST, "--trizone", "motos_stacks.py", python=python)
+    assert "\n6 passed" in output, output
+    assert output.count("of moto's CloudFormation was not deployed") == 2
+    assert "Warning: the table faulty" in output
 
 
 def test_a_check_finds_the_applications_line_behind_other_clients(tmp_path, python):

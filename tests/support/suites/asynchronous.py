@@ -5,6 +5,7 @@ import urllib.request
 
 import aiobotocore.endpoint
 import aiobotocore.session
+import boto3
 import pytest
 from aiobotocore.config import AioConfig
 from moto import mock_aws
@@ -39,6 +40,27 @@ def test_a_patch_that_only_understands_motos_responses(monkeypatch):
     monkeypatch.setattr(aiobotocore.endpoint, "convert_to_response_dict", convert)
     monkeypatch.setitem(globals(), "tables", lambda read=tables: monkeypatch.undo() or read())
     create()
+
+
+@mock_aws
+def test_imports_at_the_same_time_read_motos_bucket():
+    (s3 := boto3.client("s3", "us-east-1")).create_bucket(Bucket="barn")
+    s3.put_object(Bucket="barn", Key="empty", Body="")
+    source = {"S3BucketSource": {"S3Bucket": "barn"}, "InputFormat": "DYNAMODB_JSON"}
+
+    async def call():
+        async with aiobotocore.session.get_session().create_client("dynamodb", "eu-west-2") as client:
+            wanted = (definition() | {"TableName": name} for name in ("one", "two"))
+            await asyncio.gather(*(client.import_table(**source, TableCreationParameters=each) for each in wanted))
+            return [each["ImportStatus"] for each in (await client.list_imports())["ImportSummaryList"]]
+
+    assert asyncio.run(call()) == ["COMPLETED"] * 2
+
+
+@pytest.mark.trizone_off
+def test_a_marked_test_does_not_reach_aws():
+    with pytest.raises(RuntimeError, match="no mock"):
+        create(aws_access_key_id="any", aws_secret_access_key="any")
 
 
 def test_motos_server_without_credentials():
