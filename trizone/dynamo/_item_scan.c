@@ -71,6 +71,46 @@ static Py_ssize_t binary_size(Text text) {
     return text.size / 4 * 3 - padding;
 }
 
+static Py_ssize_t string_size(Text text) { return text.size; }
+
+/* The orders of the members of sets, as in values.py. Each takes valid members, and is negative if `a` comes first. */
+
+static int string_order(Text a, Text b) {
+    const int order = memcmp(a.bytes, b.bytes, a.size < b.size ? a.size : b.size);
+    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
+}
+
+static int number_order(Text a, Text b) {
+    const int a_negative = a.bytes[0] == '-', b_negative = b.bytes[0] == '-';
+    if (a_negative != b_negative) return b_negative - a_negative;
+    const int longer = (int)strcspn(a.bytes, ".") - (int)strcspn(b.bytes, ".");
+    const int order = longer != 0 ? longer : string_order(a, b);
+    return a_negative ? -order : order;
+}
+
+static int binary_order(Text a, Text b) {
+    const size_t a_letters = strcspn(a.bytes, "="), b_letters = strcspn(b.bytes, "=");
+    for (size_t at = 0; at < a_letters && at < b_letters; at++) {
+        if (a.bytes[at] != b.bytes[at]) return (int)(strchr(BASE64, a.bytes[at]) - strchr(BASE64, b.bytes[at]));
+    }
+    return (a_letters > b_letters) - (a_letters < b_letters);
+}
+
+/* Only a set whose members ascend is canonical. Python sorts the others, or reports their duplicates. */
+static Py_ssize_t set_size(PyObject *members, Py_ssize_t (*member_size)(Text), int (*order)(Text, Text)) {
+    if (!PyList_CheckExact(members) || PyList_Size(members) == 0) return UNKNOWN;
+    Py_ssize_t total = 0;
+    Text previous = {"", 0};
+    for (Py_ssize_t index = 0; index < PyList_Size(members); index++) {
+        const Text member = text_of(PyList_GetItem(members, index));
+        const Py_ssize_t size = member_size(member);
+        if (size == UNKNOWN || (index > 0 && order(previous, member) >= 0)) return UNKNOWN;
+        total += size;
+        previous = member;
+    }
+    return total;
+}
+
 static Py_ssize_t attribute_size(PyObject *name, PyObject *value, int depth) {
     const Py_ssize_t of_name = text_of(name).size;
     if (of_name < 1 || of_name > NAME_SIZE_MAX) return UNKNOWN;
@@ -114,7 +154,10 @@ static Py_ssize_t value_size(PyObject *value, int depth) {
     if (equals(kind, "NULL")) return content == Py_True ? 1 : UNKNOWN;
     if (equals(kind, "L")) return list_size(content, depth);
     if (equals(kind, "M")) return map_size(content, depth);
-    return UNKNOWN; /* sets, which usually need sorting */
+    if (equals(kind, "SS")) return set_size(content, string_size, string_order);
+    if (equals(kind, "NS")) return set_size(content, number_size, number_order);
+    if (equals(kind, "BS")) return set_size(content, binary_size, binary_order);
+    return UNKNOWN;
 }
 
 static PyObject *scan_item(PyObject *Py_UNUSED(module), PyObject *item) {

@@ -53,6 +53,22 @@ def test_every_short_number_and_binary(kind, letters, longest):
     assert not _differences([{"a": {kind: text}} for text in texts])
 
 
+@pytest.mark.parametrize(
+    ("kind", "members"),
+    [
+        ("SS", ["", "a", "a\0", "a\0b", "ab", "b", "é", "\uffff", "\U00010000", 1, None]),
+        ("NS", ["-10", "-9.5", "-9", "-0.5", "-0.05", "0", "0.05", "0.5", "9", "9.25", "9.5", "10", "1e1", "x", 1]),
+        ("BS", ["", "AA==", "AAA=", "AAAA", "QQ==", "QQA=", "YQ==", "0A==", "+A==", "/w==", "//8=", "QR==", 1]),
+    ],
+)
+def test_every_short_set_and_that_the_sorted_ones_stay_in_c(kind, members):
+    raws = [{"a": {kind: list(each)}} for length in range(4) for each in product(members, repeat=length)]
+    assert not _differences([*raws, {"a": {kind: "ab"}}])
+    outcomes = zip(raws, _outcomes(raws, item_scan.scan_nothing), strict=True)
+    canonical = [raw for raw, (dumped, _) in outcomes if dumped == values.dump(raw)]
+    assert [raw for raw in raws if not compiled.scan_item(raw)[1]] == canonical
+
+
 def test_the_limits_of_digits_names_and_nesting():
     raws = [{"a": {"N": start + "9" * digits}} for start in ("", "-", "0.", "1.") for digits in range(35, 41)]
     raws += [{name: {"S": ""}} for name in ("", "a" * 65_535, "a" * 65_536, "é" * 32_768)]
