@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from functools import partial
 from hashlib import blake2b
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 from uuid import UUID
 
 import msgspec
@@ -13,6 +14,9 @@ from trizone.cluster.objects.storage import ObjectStorage
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
+from trizone.router.plan import Plan, UnfinishedPlan
+from trizone.router.step_runner import StepRunner
+from trizone.router.steps import Steps, at_once
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -24,6 +28,7 @@ if TYPE_CHECKING:
     from trizone.router.access.principal import Principal
     from trizone.router.catalog import RouterCatalog
 
+_Result = TypeVar("_Result")
 _new_hash = blake2b(digest_size=8).copy  # faster than the constructor
 
 
@@ -61,6 +66,9 @@ class RequestContext(msgspec.Struct, kw_only=True):
     caller: Principal | None = None
     invoke: Callable[[str, dict[str, Any], Principal | None, str, bool], Awaitable[bytes]] = _without_gateway
     background: Tasks
+    steps: StepRunner
+    is_large: bool = False
+    """Whether the body is so large that other requests are served between the steps of its planning."""
     fixed_id: str = ""
     """The TableId or mapping UUID that the request creates or concerns. A table with another one counts as missing."""
     is_rollback: bool = False
@@ -72,6 +80,14 @@ class RequestContext(msgspec.Struct, kw_only=True):
     is_retry: bool = False
     """Whether the SDK has given this attempt at a write another number than 1."""
     _once: bytes = b""
+
+    def plan_in_steps(self, steps: Steps[Plan]) -> Plan:
+        """Return the plan that the steps make, or for a large request one that runs them later. Raises ApiError."""
+        return UnfinishedPlan(partial(self.steps.run, steps), self.executor) if self.is_large else at_once(steps)
+
+    async def compute(self, steps: Steps[_Result]) -> _Result:
+        """Return the steps' result. Only a large request pauses between them."""
+        return await self.steps.run(steps) if self.is_large else at_once(steps)
 
     def new_id(self) -> str:
         """The UUID of a new table or mapping."""

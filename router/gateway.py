@@ -3,6 +3,7 @@
 The router's `RequestQueue` calls `Gateway.handle` for every request. The stages: resolve the operation, authenticate
 the sender, decode and validate the body, authorize and plan, execute. A *plan* (`router/plan.py`) is what an operation
 returns: a finished body, one call to a storage node, or a coroutine. Only the last needs a task.
+A large body goes through the same stages in steps (`router/steps.py`), between which other requests are served.
 
 One `RequestHandler` carries a request through all stages, since an object per stage would cost as much as the work
 itself.
@@ -12,8 +13,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
+from hashlib import sha256
 from itertools import count
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -37,9 +39,12 @@ from trizone.router.admin.routes import AdminRoute, check_body_size
 from trizone.router.api import Api, Operation, Planner, operations_by_name, operations_by_target
 from trizone.router.context import RequestContext
 from trizone.router.http.messages import HttpRequest, HttpResponse, Respond, may_be_retry, plain_response, with_reason
+from trizone.router.json_protocol import LARGE_BYTES, JsonProtocol
+from trizone.router.json_steps import JsonPieces
 from trizone.router.other_services import OtherServiceProtocol, other_service
-from trizone.router.plan import Immediate, Plan, Single, StalePlanError, Work
+from trizone.router.plan import Immediate, Plan, Single, StalePlanError, UnfinishedPlan, Work
 from trizone.router.request_handler import FALLBACK_PROTOCOL, InternalRequestHandler, Observer, RequestHandler
+from trizone.router.steps import Steps, map_steps, slices
 from trizone.router.unsupported import UnsupportedOperations
 
 if TYPE_CHECKING:
@@ -52,6 +57,7 @@ SPLIT_REPLANS_MAX = 32  # a router with an old catalog learns one generation of 
 REQUEST_ID_LENGTH = 52  # as on DynamoDB
 FIRST_NUMBER = 1_000_000_000
 """The first request number. It keeps ids at a fixed length for a long time without padding."""
+FREED_AT_ONCE_BYTES = 1 << 20
 
 _log = logging.getLogger(__name__)
 
@@ -118,13 +124,14 @@ class Gateway:
         self.feed = request_feed.RequestFeed(self._id_prefix, self.clock, captures_values=settings.capture_values)
         self.usage = usage_feed.UsageFeed(self._id_prefix, self.clock)
         self._unsupported = UnsupportedOperations()
-        self._numbers = count(FIRST_NUMBER)  # of request ids
+        # Ids are unique and cheap to make: this router's 26 random characters, then a number.
+        self._request_ids = map((self._id_prefix + "{}").format, count(FIRST_NUMBER))
         self._tags = count(crc32(self._id_prefix.encode()))  # see `RequestContext.tag`; routers start far apart
         self._tasks: set[asyncio.Task[None]] = set()
 
     def handle(self, received: HttpRequest, respond: Respond) -> None:
         """Answer a request, at once or later. `respond` is called exactly once."""
-        received.request_id = request_id = self._new_request_id()
+        received.request_id = request_id = next(self._request_ids)
         if received.method != b"POST" and self._serve_outside_apis(received, respond):
             return
         handler = RequestHandler(self, received, self.clock.boottime(), respond)
@@ -138,23 +145,61 @@ class Gateway:
             handler.operation, handler.name, handler.protocol = operation, operation.name, operation.api.protocol
             if received.is_refused:  # shed by the HTTP layer; an earlier attempt of a retry may have written
                 raise overloaded(may_have_written=operation.may_write and may_be_retry(received.headers))
+            if len(received.body) > LARGE_BYTES and isinstance(handler.protocol, JsonProtocol):
+                self._spawn(self._handle_large(received, handler))
+                return
             account, handler.caller = self._authenticate(received, operation)
             handler.body = body = handler.protocol.decode(received, operation.shape)
             operation.shape.validate(body)
             handler.context = self._context_of(received, operation, account, handler.caller)
-            if operation.is_audited:
-                handler.context.invoke = partial(self.invoke, cause=received)
-            if (self.feed.watched or self.usage.watched) and operation.spec.members is not None:
-                handler.context.executor = CallTap(self.executor)  # observes the calls, for the feeds
-            if self._faults.active:
-                handler.plan = self._faults.wrap(operation, handler, may_be_retry(received.headers))
-            else:
-                handler.plan = operation.spec.plan
-            self._run(handler.make_plan(), handler)
+            self._start(received, operation, handler)
         except ApiError as error:
             handler.fail(error)
         except Exception:
             handler.fail_unexpectedly()
+
+    async def _handle_large(self, received: HttpRequest, handler: RequestHandler) -> None:
+        """Do the rest of `handle` in steps. At the end, the decoded body is freed in steps too."""
+        operation, steps, pieces = handler.operation, self.base_context.steps, JsonPieces()
+        if len(received.body) > FREED_AT_ONCE_BYTES:  # the request keeps its weight until its memory is free
+            handler.respond_after(lambda: steps.run(pieces.release()))
+        try:
+            account = await steps.run(self._read_large(received, handler, pieces))
+            handler.context = self._context_of(received, operation, account, handler.caller)
+            handler.context.is_large = True
+            self._start(received, operation, handler)
+        except ApiError as error:
+            handler.fail(error)
+        except Exception:
+            handler.fail_unexpectedly()
+
+    def _read_large(self, received: HttpRequest, handler: RequestHandler, pieces: JsonPieces) -> Steps[str]:
+        """Authenticate the sender, then decode and validate the body. Return the access key. Raises ApiError."""
+        operation, hashed = handler.operation, sha256()
+        if self.guard is not None:
+            yield from map_steps(hashed.update, slices(_signed_bytes(received)))
+        account, handler.caller = self._authenticate(received, operation, hashed.hexdigest())
+        handler.body = yield from JsonProtocol.decode_large(received.body, operation.shape, pieces)
+        yield
+        operation.shape.validate(handler.body)
+        return account
+
+    def _start(self, received: HttpRequest, operation: Operation, handler: RequestHandler) -> None:
+        """Authorize and plan a valid request, and start to execute the plan. Raises ApiError."""
+        if operation.is_audited:
+            handler.context.invoke = partial(self.invoke, cause=received)
+        if (self.feed.watched or self.usage.watched) and operation.spec.members is not None:
+            handler.context.executor = CallTap(self.executor)  # observes the calls, for the feeds
+        if self._faults.active:
+            handler.plan = self._faults.wrap(operation, handler, may_be_retry(received.headers))
+        else:
+            handler.plan = operation.spec.plan
+        self._run(handler.make_plan(), handler)
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     async def invoke(
         self,
@@ -175,7 +220,7 @@ class Gateway:
         assert caller is not None or self.guard is None
         operation = self._by_name[name]
         operation.shape.validate(body)
-        received = HttpRequest(b"POST", b"/", {}, b"", request_id=self._new_request_id())
+        received = HttpRequest(b"POST", b"/", {}, b"", request_id=next(self._request_ids))
         handler = InternalRequestHandler(self, received, self.clock.boottime(), lambda _: None)
         handler.operation, handler.name = operation, operation.name
         handler.plan, handler.body = operation.spec.plan, body
@@ -206,7 +251,7 @@ class Gateway:
 
         A batch or transaction goes on, since it may be half done.
         """
-        if received.request_id:
+        if received.request_id and not received.is_answered:
             self.executor.clients.abandon(received.request_id)
 
     async def close(self) -> None:
@@ -219,9 +264,7 @@ class Gateway:
     def _serve_outside_apis(self, received: HttpRequest, respond: Respond) -> bool:
         """Answer an admin route, the health check or a stray request. Return False if the request is for an API."""
         if route := next((each for each in self._admin_routes if each.matches(received)), None):
-            task = asyncio.create_task(self._serve_admin(route, received, respond))
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
+            self._spawn(self._serve_admin(route, received, respond))
         elif any(api.protocol.resolve(received) is not None for api in self._apis) or self._other_service(received):
             return False
         else:
@@ -292,15 +335,16 @@ class Gateway:
         service = other_service(received, self._signing_names)
         return "" if (received.method, received.target) == (b"GET", b"/") and service != "s3" else service
 
-    def _authenticate(self, received: HttpRequest, operation: Operation) -> tuple[str, Principal | None]:
+    def _authenticate(
+        self, received: HttpRequest, operation: Operation, body_hash: str = ""
+    ) -> tuple[str, Principal | None]:
         """Return the sender's access key ("" if anonymous) and identity (None without a guard). Raises ApiError.
 
         If no signature was verified, the key is the one that the Authorization header claims.
         """
         caller: Principal | None = None
         if self.guard is not None:
-            sent = received.body if received.sent is None else received.sent  # clients sign the compressed bytes
-            request = Request(received.method, received.target, received.headers, sent)
+            request = Request(received.method, received.target, received.headers, _signed_bytes(received), body_hash)
             caller = self.guard.authenticate(request, received.address, received.secure, operation.api.signing_name)
             if caller.access_key:
                 return caller.access_key, caller
@@ -340,7 +384,7 @@ class Gateway:
         else:
             self._tasks.add(asyncio.create_task(self._work(plan, handler)))
 
-    async def _work(self, work: Work, handler: RequestHandler) -> None:
+    async def _work(self, work: Work | UnfinishedPlan, handler: RequestHandler) -> None:
         """Run a plan's coroutine as a task, and pass its outcome to the handler."""
         task = asyncio.current_task()
         try:
@@ -372,9 +416,10 @@ class Gateway:
         except Exception:
             handler.fail_unexpectedly()
 
-    def _new_request_id(self) -> str:
-        """Return an id that is unique and cheap to make: this router's 26 random characters, then a number."""
-        return f"{self._id_prefix}{next(self._numbers)}"
+
+def _signed_bytes(received: HttpRequest) -> bytes:
+    """Return the body as it was sent: clients sign the compressed bytes."""
+    return received.body if received.sent is None else received.sent
 
 
 _ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"

@@ -8,11 +8,15 @@ import orjson
 
 from trizone.dynamo.errors import ApiError, serialization, validation
 from trizone.dynamo.throttling import ThrottledError
-from trizone.formats.json_size import has_more_values
+from trizone.formats.json_size import count_marks, has_more_values
 from trizone.router.access.permissions import Arns
 from trizone.router.http.messages import HttpRequest, HttpResponse
+from trizone.router.json_steps import JsonPieces
 from trizone.router.shapes.validation import OperationShape
+from trizone.router.steps import Steps, map_steps, slices
 
+LARGE_BYTES: Final = 32 << 10
+"""A larger body is decoded and planned in steps. A batch of 25 items of 1 KB is smaller."""
 VALUES_MAX: Final = 3_500_000
 """A batch of 16 MB whose items are lists of one-digit numbers has 3.4 million."""
 MEMBERS_MAX: Final = 100_000
@@ -40,18 +44,29 @@ class JsonProtocol:
         prefix, _, name = request.headers.get(b"x-amz-target", b"").decode("latin-1").partition(".")
         return name if request.method == b"POST" and prefix == self.target_prefix else None
 
-    def decode(self, request: HttpRequest, shape: OperationShape) -> dict[str, Any]:
-        text = request.body
-        large = len(text) > MEMBERS_MAX
-        if large and has_more_values(text, VALUES_MAX):
-            raise validation(f"The request has more than {VALUES_MAX:,} JSON values; send fewer items at once")
+    def decode(self, request: HttpRequest, _shape: OperationShape) -> dict[str, Any]:
+        """Decode a body that is too small to exceed the limits."""
         try:
-            body = orjson.loads(text)
+            body = orjson.loads(request.body)
         except orjson.JSONDecodeError:
             raise serialization("") from None
         if type(body) is not dict:
-            raise serialization("Start of list found where not expected" if type(body) is list else "")
-        if large and shape.has_more_members(body, MEMBERS_MAX):
+            raise _not_an_object(body)
+        return body
+
+    @staticmethod
+    def decode_large(text: bytes, shape: OperationShape, pieces: JsonPieces) -> Steps[dict[str, Any]]:
+        """Decode a body of any size in steps, leaving its parts in `pieces`. Raises ApiError."""
+        marks = (yield from map_steps(count_marks, slices(text))) if len(text) > VALUES_MAX else ()
+        if sum(marks) > VALUES_MAX and has_more_values(text, VALUES_MAX):
+            raise validation(f"The request has more than {VALUES_MAX:,} JSON values; send fewer items at once")
+        try:
+            body = yield from pieces.decode(text)
+        except orjson.JSONDecodeError:
+            raise serialization("") from None
+        if type(body) is not dict:
+            raise _not_an_object(body)
+        if len(text) > MEMBERS_MAX and shape.has_more_members(body, MEMBERS_MAX):
             raise validation(f"The request has more than {MEMBERS_MAX:,} names, values, conditions and other members")
         return body
 
@@ -71,3 +86,7 @@ class JsonProtocol:
         if isinstance(error, ThrottledError):
             body |= error.reasons_member(arns.table(error.throttle.table))
         return HttpResponse(error.status, orjson.dumps(body), request_id)
+
+
+def _not_an_object(body: object) -> ApiError:
+    return serialization("Start of list found where not expected" if type(body) is list else "")

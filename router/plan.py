@@ -19,8 +19,10 @@ __all__ = (
     "Plan",
     "Single",
     "StalePlanError",
+    "UnfinishedPlan",
     "Work",
     "carry_out",
+    "when_planned",
 )
 
 
@@ -46,7 +48,18 @@ class Work(msgspec.Struct, frozen=True):
     run: Callable[[], Awaitable[bytes]]
 
 
-Plan: TypeAlias = Immediate | Single | Work
+class UnfinishedPlan(msgspec.Struct, frozen=True):
+    """A large request that is not fully validated yet. `finish` does that in steps, and returns the next plan."""
+
+    finish: Callable[[], Awaitable[Plan]]
+    executor: Caller
+
+    async def run(self) -> bytes:
+        """Finish planning, then execute the plan and return the response body. Raises ApiError."""
+        return await carry_out(await self.finish(), self.executor)
+
+
+Plan: TypeAlias = Immediate | Single | Work | UnfinishedPlan
 
 
 class Caller(Protocol):
@@ -68,5 +81,16 @@ async def carry_out(plan: Plan, executor: Caller) -> bytes:
             return body
         case Single(call, reply):
             return reply(await executor.call(call))
-        case Work(run):
-            return await run()
+        case Work() | UnfinishedPlan():
+            return await plan.run()
+
+
+def when_planned(plan: Plan, amend: Callable[[Plan], Plan]) -> Plan:
+    """Return what `amend` makes of the plan once the request has passed its validation, which may be later."""
+    if not isinstance(plan, UnfinishedPlan):
+        return amend(plan)
+
+    async def finish() -> Plan:
+        return when_planned(await plan.finish(), amend)
+
+    return UnfinishedPlan(finish, plan.executor)

@@ -154,6 +154,16 @@ class RequestHandler:
         respond = self._respond
         self._respond = lambda _: respond(NO_REPLY)
 
+    def respond_after(self, start: Callable[[], asyncio.Future[None]]) -> None:
+        """Call `start` when the response is ready, and send that only once the returned future is done."""
+        respond, received = self._respond, self._received
+
+        def respond_later(answer: HttpResponse) -> None:
+            received.is_answered = True
+            start().add_done_callback(lambda _: respond(answer))
+
+        self._respond = respond_later
+
     def succeed(self, body: bytes) -> None:
         self._answer(self.protocol.encode(body, self.operation.shape, self.request_id), "")
 

@@ -63,6 +63,7 @@ from trizone.router.jobs.run import JobContext
 from trizone.router.jobs.runner import JobRunner
 from trizone.router.metrics import RequestMetrics
 from trizone.router.reads.index_wait import IndexWaitingExecutor
+from trizone.router.step_runner import StepRunner
 from trizone.router.triggers.service import RouterTriggers
 from trizone.router.workers import WORKERS
 
@@ -162,6 +163,7 @@ class Router:
             storage=storage,
             unlock=unlock,
             background=self._background,
+            steps=StepRunner(clock),
         )
         self.triggers = RouterTriggers(settings, context, transport, self.faults.batches)
         commands = command_routes(
@@ -206,6 +208,7 @@ class Router:
             lambda: self.executor.outstanding,
             self.replies,
             weights=LazyMapping(self._gateway.targets, lambda target: self._gateway.targets[target].spec.weight),
+            steps=context.steps,
             wait_seconds=wait_seconds,
             body_max=settings.max_body,
         )

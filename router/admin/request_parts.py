@@ -23,11 +23,13 @@ from trizone.router.admin.request_records import TEXT_MAX, shortened
 from trizone.router.admin.request_shapes import expressions_text
 from trizone.router.api import Operation
 from trizone.router.items.members import RequestMember
-from trizone.router.partiql.parse import parse
+from trizone.router.partiql.parse import check_together, parse
 from trizone.router.partiql.statements import Exists
 
 MEMBERS_SHOWN: Final = 5
 """So many of a table's members in a batch or transaction are described. The others are only counted."""
+COMPILED_LENGTH_MAX: Final = 16 << 10
+"""No further table's members are compiled after this many characters of expressions, which take up to 50 ms."""
 VALUE_LENGTH_MAX: Final = 100
 _OPERATION_OF: Final = {"Get": "GetItem", "Put": "PutItem", "Update": "UpdateItem"}
 _Action = tuple[str, Mapping[str, Any]]
@@ -39,16 +41,20 @@ def parts_of_request(
 ) -> Iterator[RequestPart]:
     """Yield a part for each table, with keys and values only if `values`. A malformed request may raise anything."""
     assert operation.spec.members is not None
+    check_together(each["Statement"] for each in body.get("Statements") or body.get("TransactStatements") or ())
     by_table = defaultdict(list)
     for member, action in zip(operation.spec.members(operation.name, body), _actions(body), strict=True):
         by_table[member.table].append((member, action))
     by_id = {each.table: each for each in accesses}
+    room = COMPILED_LENGTH_MAX
     for name, members in by_table.items():
         table = topology.table_named(name)
         part = RequestPart(shortened(name), table.id if table else 0, shortened(members[0][0].index_name), len(members))
         shown = members[:MEMBERS_SHOWN]
-        with suppress(ApiError):  # the request's own error says what is wrong with an expression
-            part.shape, part.expression = _texts(operation.name, shown, values=values)
+        if room > 0:
+            room -= sum(_text_length(parameters) for _, (_, parameters) in shown)
+            with suppress(ApiError):  # the request's own error says what is wrong with an expression
+                part.shape, part.expression = _texts(operation.name, shown, values=values)
         if values and table:
             part.keys = tuple(filter(None, (_key_text(table, member) for member, _ in shown)))
         if access := by_id.get(part.table_id):
@@ -56,6 +62,10 @@ def parts_of_request(
             part.read_units, part.write_units = (0.0, units) if access.kind == "write" else (units, 0.0)
             part.read, part.returned, part.is_scan = access.read, access.returned, access.kind == "scan"
         yield part
+
+
+def _text_length(parameters: Mapping[str, Any]) -> int:
+    return sum(len(text) for name, text in parameters.items() if name.endswith("Expression"))
 
 
 def _actions(body: dict[str, Any]) -> Iterator[_Action]:

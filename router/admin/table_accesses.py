@@ -20,10 +20,11 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import write_units
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions.lazy_item import view_of
 from trizone.dynamo.indexes import IndexProjection
 from trizone.dynamo.keys import HASH_SIZE, index_partition_hash, kind_and_content
 from trizone.dynamo.table import KeySchema, Table
-from trizone.dynamo.values import Item, canonical_item, dump, load
+from trizone.dynamo.values import Item, ItemView, canonical_item, dump, load
 from trizone.router.admin.request_records import shortened
 from trizone.router.admin.request_shapes import appended, read_shape
 from trizone.router.api import Operation
@@ -157,9 +158,10 @@ class _Accesses:
         access.created += is_new
         access.removed += bool(reply.old_size and not reply.new_size)
         access.grown += reply.new_size - reply.old_size
-        key.row, key.added, known = _digest(write.key), reply.new_size * is_new, {}
+        key.row, key.added = _digest(write.key), reply.new_size * is_new
+        known: ItemView = {}
         if isinstance(write, PlainPut | storage_pb2.Put):
-            known = load(write.item)
+            known = view_of(write.item, write.size)
             ids = (name for name in known if name not in table.keys.attributes and _ID.fullmatch(name))
             key.ids = {name: crc32(dump(known[name])) for name in islice(ids, NAMES_MAX)}
             key.replaced = not is_new and (isinstance(write, PlainPut) or not write.HasField("condition"))
@@ -197,7 +199,7 @@ def _assigned(update: tree.Update, values: bytes) -> Item:
     return {str(each.path.steps[0]): slots[each.operand.slot] for each in sets if isinstance(each.operand, tree.Value)}
 
 
-def _index_keys(done: _AnsweredWrite, known: Item, cost: Cost) -> Iterator[KeyAccess]:
+def _index_keys(done: _AnsweredWrite, known: ItemView, cost: Cost) -> Iterator[KeyAccess]:
     """The router does not see the old item, so it knows only the keys that the request gives."""
     table, size = done.table, done.reply.new_size
     for index in table.global_indexes:
@@ -212,7 +214,7 @@ def _index_keys(done: _AnsweredWrite, known: Item, cost: Cost) -> Iterator[KeyAc
             )
 
 
-def _short(item: Item, keys: KeySchema) -> Item:
+def _short(item: ItemView, keys: KeySchema) -> Item:
     values = ((name, *kind_and_content(item[name])) for name in keys.hash)
     return {name: {kind: content[:VALUE_LENGTH_MAX]} for name, kind, content in values}
 

@@ -35,7 +35,7 @@ from trizone.router.faults import batches, pages
 from trizone.router.faults.events import InjectedEvents
 from trizone.router.faults.matching import affected, is_on_items, may_affect, members_of
 from trizone.router.items.members import RequestMember
-from trizone.router.plan import Plan, StalePlanError, Work, carry_out
+from trizone.router.plan import Plan, StalePlanError, Work, carry_out, when_planned
 from trizone.router.streams.identifiers import expired_iterator
 from trizone.router.transactions.requests import canceled, cancellation_reason, throttle_failure
 
@@ -81,6 +81,9 @@ class FaultyRequest:
             self._target.drop_reply()
             raise unavailable("A fault has made the region unreachable")
         plan = self._operation.spec.plan(body, context)  # first, so that an invalid request gets its usual error
+        return when_planned(plan, partial(self._with_faults, body, context))
+
+    def _with_faults(self, body: dict[str, Any], context: RequestContext, plan: Plan) -> Plan:
         if context.operation == "GetRecords":
             self._iterator_hash = blake2b(body["ShardIterator"].encode(), digest_size=8).hexdigest()
             if self._iterator_hash in self._expired_iterators:

@@ -29,7 +29,7 @@ from trizone.router.context import RequestContext
 from trizone.router.faults import busy_tables
 from trizone.router.faults.injection import COUNT_TIMEOUT_S
 from trizone.router.faults.matching import TABLE_CHANGES, is_on_items, members_of
-from trizone.router.plan import Plan, Work, carry_out
+from trizone.router.plan import Plan, Work, carry_out, when_planned
 from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import own_table_name
 
@@ -66,6 +66,11 @@ class TableTransitions:
         If it `waits`, a request that begins a transition is answered at its end.
         """
         plan = operation.spec.plan(body, context)  # first, so that an invalid request gets its usual error
+        return when_planned(plan, partial(self._with_transitions, operation, body, context, waits=waits))
+
+    def _with_transitions(
+        self, operation: Operation, body: dict[str, Any], context: RequestContext, plan: Plan, *, waits: bool
+    ) -> Plan:
         if operation.api.prefix:
             return plan
         if operation.name == "ListTables":

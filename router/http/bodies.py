@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from trizone.dynamo.checksum import crc32
 from trizone.router.http.content_coding import (
     COMPRESSED_SIZE_MIN,
     FIRST_ACCEPT_ENCODING,
     accepted_coding,
     compress,
-    decompress,
+    compress_in_steps,
+    decompress_in_steps,
 )
 from trizone.router.http.messages import HttpRequest, HttpResponse
+from trizone.router.steps import Steps
 
 REASONS = {
     200: b"OK",
@@ -31,6 +35,7 @@ _HEAD = (
     b"HTTP/1.1 %d %b\r\n%bcontent-type: %b\r\nx-amzn-requestid: %b\r\nx-amz-crc32: %d\r\ncontent-length: %d\r\n%b\r\n"
 )
 _HEAD_WITHOUT_TYPE = _HEAD.replace(b"content-type: %b\r\n", b"%b")
+_CODING_LINE = b"content-encoding: %b\r\n"
 _NO_REQUEST_ID = "TRIZONE".ljust(52, "A")
 
 
@@ -42,9 +47,9 @@ def encode(answer: HttpResponse, request: Mapping[bytes, bytes], preamble: bytes
     body = answer.body
     if len(body) >= COMPRESSED_SIZE_MIN:
         accepted = request.get(FIRST_ACCEPT_ENCODING, request.get(b"accept-encoding", b"identity"))
-        if accepted != b"identity" and (coding := accepted_coding(accepted)):
+        if accepted != b"identity" and not answer.is_compressed and (coding := accepted_coding(accepted)):
             body = compress(body, coding)
-            lines += b"content-encoding: %b\r\n" % coding
+            lines += _CODING_LINE % coding
     head = (_HEAD if answer.content_type else _HEAD_WITHOUT_TYPE) % (
         answer.status,
         REASONS.get(answer.status, b"Error"),
@@ -58,13 +63,22 @@ def encode(answer: HttpResponse, request: Mapping[bytes, bytes], preamble: bytes
     return head, body
 
 
-def inflate_request(request: HttpRequest, size_max: int) -> HttpResponse | None:
+def compressed(answer: HttpResponse, request: Mapping[bytes, bytes]) -> Steps[HttpResponse]:
+    """Compress a large response in steps ahead of `encode`, if a request with these headers accepts that."""
+    coding = accepted_coding(request.get(FIRST_ACCEPT_ENCODING, request.get(b"accept-encoding", b"identity")))
+    if coding is None:
+        return answer
+    body = yield from compress_in_steps(answer.body, coding)
+    return replace(answer, body=body, lines=answer.lines + _CODING_LINE % coding, is_compressed=True)
+
+
+def inflate_request(request: HttpRequest, size_max: int) -> Steps[HttpResponse | None]:
     """Decompress the request's body. Returns the error response if it is invalid or too large.
 
     DynamoDB accepts gzip and deflate. It returns InternalServerError for invalid data and unknown codings (Alternator's
     server.cc, whose tests are run against DynamoDB).
     """
-    inflated = decompress(request.body, request.headers[b"content-encoding"], size_max)
+    inflated = yield from decompress_in_steps(request.body, request.headers[b"content-encoding"], size_max)
     if inflated is None:
         return refusal(500, "The body is not in its content coding.", "InternalServerError")
     if len(inflated) > size_max:

@@ -29,7 +29,8 @@ class HttpRequest(msgspec.Struct):
     `sent` is the raw body if it differs from `body`. `address` is the client's, or "". `secure` means HTTPS.
 
     The other fields tell the gateway of overload: the seconds for which the request has `waited`, whether it
-    `is_refused`, and whether its client `has_left`. The gateway sets `request_id`.
+    `is_refused`, and whether its client `has_left`. The gateway sets `request_id`. It `is_answered` while a finished
+    response is held back.
     """
 
     method: bytes
@@ -44,6 +45,7 @@ class HttpRequest(msgspec.Struct):
     has_left: bool = False
     request_id: str = ""
     release: Callable[[], None] | None = None
+    is_answered: bool = False
 
     def leave_intake(self) -> None:
         """The request no longer waits, so another large body may be read."""
@@ -61,7 +63,10 @@ def may_be_retry(headers: Mapping[bytes, bytes]) -> bool:
 
 
 class HttpResponse(msgspec.Struct):
-    """An HTTP response. `lines` are further header lines, each with its CRLF. `closes` ends the connection."""
+    """An HTTP response. `lines` are further header lines, each with its CRLF. `closes` ends the connection.
+
+    `is_compressed`: the body already has the coding that the client accepts.
+    """
 
     status: int
     body: bytes
@@ -69,6 +74,7 @@ class HttpResponse(msgspec.Struct):
     content_type: bytes = JSON
     lines: bytes = b""
     closes: bool = False
+    is_compressed: bool = False
 
 
 NO_REPLY = HttpResponse(0, b"", "")

@@ -16,14 +16,16 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final, TypeAlias, TypeVar
 
 from trizone.cluster.runtime.clock import Clock
-from trizone.router.http.bodies import inflate_request
+from trizone.router.http.bodies import compressed, inflate_request
 from trizone.router.http.buffers import UnsentReplies
 from trizone.router.http.fair_queue import FairQueue, Ticket
 from trizone.router.http.messages import NO_REPLY, Handle, HttpRequest, HttpResponse, Respond
-from trizone.router.http.request_weight import Weight, flow_and_weight
+from trizone.router.http.request_weight import WHOLE_COUNT_BYTES, Weight, flow_and_weight, flow_and_whole_weight
+from trizone.router.step_runner import StepRunner
+from trizone.router.steps import Steps
 
 REQUESTS_MAX: Final = 32
 """Once this many requests have bypassed the fair queue, they start without further delay, so that nodes get work."""
@@ -39,10 +41,13 @@ NOTICEABLE_WAIT_S: Final = 0.05
 """A shorter wait is not counted."""
 TURN_MAX_S: Final = 0.01
 """No further request is started in an iteration of the event loop after this time, whatever their weights."""
+LARGE_REPLY_BYTES: Final = 2 << 20
+"""A larger reply is compressed in steps, while its request still holds its weight."""
 SWEEP_INTERVAL_S: Final = 0.1
 
 _DEFAULT_WEIGHT: Final = Weight()
 _Queued: TypeAlias = tuple[HttpRequest, Respond]
+_Result = TypeVar("_Result")
 _log = logging.getLogger(__name__)
 
 
@@ -64,6 +69,7 @@ class RequestQueue:
         replies: UnsentReplies,
         *,
         weights: Mapping[bytes, Weight],
+        steps: StepRunner,
         wait_seconds: float,
         body_max: int,
     ) -> None:
@@ -75,6 +81,7 @@ class RequestQueue:
         self._calls_in_flight = calls
         self._replies = replies
         self._weights = weights
+        self._steps = steps
         self._wait_timeout_s = wait_seconds
         self._body_max = body_max
         self._bypassing: list[_Queued] = []  # they start in the next iteration of the event loop
@@ -99,7 +106,7 @@ class RequestQueue:
             (self._is_calm and self._weights.get(headers.get(b"x-amz-target", b""), _DEFAULT_WEIGHT).has_few_calls)
             or request.method != b"POST"
         ):
-            self._enqueue(request, respond, *self._weigh(request))
+            self._weigh_and_enqueue(request, respond)
         else:
             if not requests:
                 asyncio.get_running_loop().call_soon(self._end_iteration)
@@ -133,10 +140,23 @@ class RequestQueue:
 
     # --- the fair queue ---
 
-    def _weigh(self, request: HttpRequest) -> tuple[object, int]:
-        """Return the request's flow and weight."""
+    def _weigh_and_enqueue(self, request: HttpRequest, respond: Respond) -> None:
         target = request.headers.get(b"x-amz-target", b"")
-        return flow_and_weight(target, self._weights.get(target, _DEFAULT_WEIGHT), request.body)
+        weight = self._weights.get(target, _DEFAULT_WEIGHT)
+        if len(request.body) < WHOLE_COUNT_BYTES:
+            self._enqueue(request, respond, *flow_and_weight(target, weight, request.body))
+        else:  # meanwhile, the body keeps its room in the intake
+            weighing = flow_and_whole_weight(target, weight, request.body)
+            self._after(weighing, lambda found: self._enqueue(request, respond, *found))
+
+    def _after(self, steps: Steps[_Result], then: Callable[[_Result], None]) -> None:
+        """Pass the steps' result to `then`: at once if there is only one step."""
+        try:
+            next(steps)
+        except StopIteration as end:
+            then(end.value)
+        else:
+            self._steps.run(steps).add_done_callback(lambda future: then(future.result()))
 
     def _enqueue(self, request: HttpRequest, respond: Respond, flow: object, weight: int) -> None:
         size = len(request.body) + len(request.sent or b"") + sum(map(len, request.headers.values())) + REQUEST_BYTES
@@ -174,16 +194,16 @@ class RequestQueue:
             self._refuse(request, respond, "gone")
         elif request.sent is None and b"content-encoding" in request.headers:
             request.release = partial(self._release_inflation, ticket, request.release)
-            self._inflate(request, respond)
+            self._after(inflate_request(request, self._body_max), partial(self._take_inflated, request, respond))
         else:
             self.waited_seconds += request.waited
             request.leave_intake()
             self._start(request, partial(self._finish, [ticket], respond))
 
-    def _inflate(self, request: HttpRequest, respond: Respond) -> None:
-        """Decompress the body and queue the request again with its real weight, or respond with the error."""
-        if (error := inflate_request(request, self._body_max)) is None:
-            self._enqueue(request, respond, *self._weigh(request))
+    def _take_inflated(self, request: HttpRequest, respond: Respond, error: HttpResponse | None) -> None:
+        """Queue a decompressed request again with its real weight, or respond with the error."""
+        if error is None:
+            self._weigh_and_enqueue(request, respond)
         else:
             request.leave_intake()
             respond(error)
@@ -196,9 +216,19 @@ class RequestQueue:
             release()
 
     def _finish(self, running: list[Ticket[_Queued]], respond: Respond, answer: HttpResponse) -> None:
+        """Send the request's response, after compressing a large one."""
+        size = len(answer.body) if answer.status == 200 else None
+        if running and len(answer.body) > LARGE_REPLY_BYTES:
+            request, _ = running[0].request
+            request.is_answered = True
+            self._after(compressed(answer, request.headers), partial(self._send, running, respond, size))
+        else:
+            self._send(running, respond, size, answer)
+
+    def _send(self, running: list[Ticket[_Queued]], respond: Respond, size: int | None, answer: HttpResponse) -> None:
         """Give back the request's weight and send its response. `running` holds its ticket until the first call."""
         if running:  # `_start` responds a second time if the first failed
-            self.fair.finish(running.pop(), len(answer.body) if answer.status == 200 else None, self._clock.boottime())
+            self.fair.finish(running.pop(), size, self._clock.boottime())
         if self.fair.waiting:
             self._schedule_turn()
         respond(answer)

@@ -10,6 +10,8 @@ import re
 from collections.abc import Hashable
 from typing import Final, NamedTuple
 
+from trizone.router.steps import Steps, map_steps, slices
+
 WEIGHT_MIN: Final = 32 << 10
 """A flow runs 256 small requests at once."""
 VALUE_WEIGHT: Final = 128
@@ -54,6 +56,11 @@ def flow_and_weight(target: bytes, weight: Weight, body: bytes) -> tuple[Hashabl
     if is_large := size > SAMPLE_BYTES:
         found = found or table.search(body, size - SAMPLE_BYTES)
         counted = counted * size // SAMPLE_BYTES
-    if size >= WHOLE_COUNT_BYTES:
-        counted = max(counted, VALUE_WEIGHT * body.count(b"{"))
     return (target[:100], found[1] if found else b"", is_large), max(weight_min, size + counted)
+
+
+def flow_and_whole_weight(target: bytes, weight: Weight, body: bytes) -> Steps[tuple[Hashable, int]]:
+    """Do the work of `flow_and_weight` for a body of `WHOLE_COUNT_BYTES` or more, counting all its objects in steps."""
+    flow, sampled = flow_and_weight(target, weight, body)
+    counts = yield from map_steps(lambda part: part.count(b"{"), slices(body))
+    return flow, max(sampled, len(body) + VALUE_WEIGHT * sum(counts))

@@ -32,7 +32,7 @@ WORDS_TOGETHER_MAX = 16_384
 LONG_STATEMENTS_MAX = 8
 """The size of the cache of long statements, which saves parsing them for both authorization and planning."""
 
-_WORD = re.compile(r"""'(?:[^']|'')*'|"(?:[^"]|"")*"|\w+|[^\w\s]""")
+_WORD = re.compile(r"""'[^']*(?:''[^']*)*'|"[^"]*(?:""[^"]*)*"|\w+|[^\w\s]""")
 
 
 class Parsed(msgspec.Struct, frozen=True, eq=False):
@@ -72,8 +72,13 @@ def parse(text: str, rules: AbstractSet[StrictRule] = frozenset()) -> Parsed:
 
 def check_together(texts: Iterable[str]) -> None:
     """Raises ValidationException if a request's statements together exceed the token limit."""
-    if sum(map(_words, set(texts))) > WORDS_TOGETHER_MAX:
-        raise validation(f"The statements of a request have more than {WORDS_TOGETHER_MAX} words and signs together")
+    room = WORDS_TOGETHER_MAX
+    for text in set(texts):
+        room -= _words(text)
+        if room < 0:
+            raise validation(
+                f"The statements of a request have more than {WORDS_TOGETHER_MAX} words and signs together"
+            )
 
 
 def _words(text: str) -> int:

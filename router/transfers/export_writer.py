@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import hashlib
+import io
 from base64 import b64encode
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final, TypeAlias
@@ -58,7 +59,7 @@ class _OpenFile:
         self._format = export.format
         self._compressor = isal_zlib.compressobj(2, wbits=_GZIP)
         self._md5 = hashlib.md5(usedforsecurity=False)
-        self._chunks: list[bytes] = []
+        self._data = io.BytesIO()  # it hands over its buffer, where joining chunks would copy them all in one turn
         self.items = self.length = 0
 
     async def add(self, records: Records) -> None:
@@ -72,11 +73,11 @@ class _OpenFile:
 
     async def upload(self, store: ObjectStore, key: str) -> DataFile:
         self._append(self._compressor.flush())
-        etag = await store.put(key, b"".join(self._chunks))
+        etag = await store.put(key, self._data.getvalue())
         return DataFile(self.items, b64encode(self._md5.digest()).decode(), etag, key)
 
     def _append(self, chunk: bytes) -> None:
-        self._chunks.append(chunk)
+        self._data.write(chunk)
         self._md5.update(chunk)
 
 

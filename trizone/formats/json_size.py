@@ -11,13 +11,13 @@ _PIECE_BYTES: Final = 1 << 20
 
 def has_more_values(text: bytes, limit: int) -> bool:
     """Whether the text has more than `limit` commas and opening brackets outside its strings. It may be incomplete."""
-    if len(text) <= limit or _marks(text) <= limit:
+    if len(text) <= limit or count_marks(text) <= limit:
         return False
     text = text.replace(b"\\\\", b"").replace(b'\\"', b"")
     count = quotes = 0
     for at in range(0, len(text), _PIECE_BYTES):
         parts = text[at : at + _PIECE_BYTES].split(b'"')
-        count += _marks(b"".join(parts[quotes % 2 :: 2]))
+        count += count_marks(b"".join(parts[quotes % 2 :: 2]))
         if count > limit:
             return True
         quotes += len(parts) - 1
@@ -30,5 +30,6 @@ def has_too_many_values(text: str, options: ReadOptions) -> bool:
     return len(text) > limit and has_more_values(text.encode(errors="replace"), limit)
 
 
-def _marks(text: bytes) -> int:
+def count_marks(text: bytes) -> int:
+    """Count the commas and opening brackets, also those in strings."""
     return len(text) - len(text.translate(None, b",[{"))

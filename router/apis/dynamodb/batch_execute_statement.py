@@ -25,6 +25,7 @@ from trizone.router.items.statement_writes import EXISTS_ALONE, StatementWrite, 
 from trizone.router.partiql.parse import check_together, parse
 from trizone.router.partiql.statements import Exists, Select, Statement, is_read, source_of
 from trizone.router.plan import Call, Plan, StalePlanError, Work
+from trizone.router.steps import Steps, map_steps
 from trizone.router.tables.table_lookup import own_table_name
 
 _NO_KEY = "Select statements within BatchExecuteStatement must specify the primary key in the where clause."
@@ -50,16 +51,19 @@ class _Member:
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate and plan a BatchExecuteStatement request. Raises ApiError."""
+    return context.plan_in_steps(_plan(body, context))
+
+
+def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     check_together(member["Statement"] for member in body["Statements"])
-    members = [_parsed(member, context) for member in body["Statements"]]
+    members = yield from map_steps(lambda member: _parsed(member, context), body["Statements"])
     kinds = {is_read(member.statement) for member in members if member.statement is not None}
     if len(kinds) > 1:
         raise validation("Read and write requests together in the same batch is not supported.")
 
     async def run() -> bytes:
         await _find_tables(members, context)
-        for index, member in enumerate(members):
-            _prepare(member, context, index)
+        await context.compute(_prepare_all(members, context))
         _check_distinct(members)
         await _carry_out(members, context)
         return _answer(members, body)
@@ -101,6 +105,12 @@ async def _find_tables(members: list[_Member], context: RequestContext) -> None:
             member.table = context.catalog.find(name)
         if member.table is None:
             member.error = resource_not_found()
+
+
+def _prepare_all(members: list[_Member], context: RequestContext) -> Steps[None]:
+    for index, member in enumerate(members):
+        _prepare(member, context, index)
+        yield
 
 
 def _prepare(member: _Member, context: RequestContext, index: int) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -19,19 +20,22 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item, dump
 from trizone.router.access.permissions import on_batch_get
 from trizone.router.api import OperationSpec
-from trizone.router.consumed import body_of, consumed, is_brief
+from trizone.router.consumed import consumed, is_brief
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
 from trizone.router.items.members import batch_items
 from trizone.router.items.tables import with_tables
 from trizone.router.plan import Call, Plan, Work
 from trizone.router.replies import retryable
+from trizone.router.steps import Steps, map_steps
 
 KEYS_MAX = 100
 ANSWER_BYTES_MAX = 16 << 20
 """DynamoDB's bytes of all items of one answer; the rest of the keys come back in UnprocessedKeys."""
 READS_AT_ONCE = 40
 """Items of 400 KB that surely fit into one message from a node (32 MB), base64 and all."""
+LARGE_ITEM_BYTES = 16 << 10
+"""Other requests are served after each larger item is copied out of its reply."""
 
 _PROJECTIONS = ("ProjectionExpression", "AttributesToGet")
 """Not both in one request, even of different tables (ExtendDB, batch_get_item.rs)."""
@@ -59,17 +63,22 @@ class _Wanted:
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate and plan a BatchGetItem request. Raises ApiError."""
+    return context.plan_in_steps(_plan_in_current_wording(body, context))
+
+
+def _plan_in_current_wording(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     try:
-        return _plan(body, context)
+        return (yield from _plan(body, context))
     except ApiError as error:
         raise in_current_wording(error) from None
 
 
-def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
+def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     requests: dict[str, dict[str, Any]] = body["RequestItems"]
     if len(requests) > 1 and {name for request in requests.values() for name in request}.issuperset(_PROJECTIONS):
         check_together([_PROJECTIONS[0]], [_PROJECTIONS[1]])
-    wanted = {name: _wanted(request) for name, request in requests.items()}
+    parts = yield from map_steps(_wanted, requests.values())
+    wanted = dict(zip(requests, parts, strict=True))
     if sum(len(part.keys) for part in wanted.values()) > KEYS_MAX:
         raise validation("Too many items requested for the BatchGetItem call")
 
@@ -132,8 +141,8 @@ class _ResponseBuilder:
         """Whether the response accepts no more items, however small."""
         return self._room <= 0
 
-    def add(self, part: _Wanted, raw: Any, result: storage_pb2.Reply | ApiError) -> None:
-        """Add one key's result. Raises ApiError for an error that is not retryable."""
+    def add(self, part: _Wanted, raw: Any, result: storage_pb2.Reply | ApiError) -> int:
+        """Add one key's result, and return its size. Raises ApiError for an error that is not retryable."""
         if not isinstance(result, ApiError) and result.HasField("failure"):
             result = error_of(result.failure)
         if isinstance(result, ApiError):
@@ -141,17 +150,18 @@ class _ResponseBuilder:
                 raise result
             self._last_error = result
             part.unprocessed.append(raw)
-            return
+            return 0
         self._read += 1
         size = result.item.size
         if size > self._room:
             self._room = 0
             part.unprocessed.append(raw)
-            return
+            return 0
         self._room -= size
         part.sizes.append(read_size(result.item))
-        if result.item.item:
-            part.items.append(result.item.item)
+        if item := result.item.item:
+            part.items.append(item)
+        return size
 
     def check(self) -> None:
         """Raises the error of the last key if none at all could be read."""
@@ -169,13 +179,19 @@ async def _read(context: RequestContext, calls: list[Call], members: list[tuple[
         for index, (part, raw) in enumerate(members[start : start + READS_AT_ONCE]):
             if answer.full:
                 part.unprocessed.append(raw)
-            else:
-                answer.add(part, raw, results[index])
+            elif answer.add(part, raw, results[index]) > LARGE_ITEM_BYTES:
+                await asyncio.sleep(0)
     answer.check()
 
 
 def _body(body: dict[str, Any], tables: dict[str, Table], wanted: dict[str, _Wanted]) -> bytes:
-    responses = b",".join(b"%b:[%b]" % (orjson.dumps(name), b",".join(part.items)) for name, part in wanted.items())
+    """Return the response. Its items are copied only once, since they may have 16 MB."""
+    pieces = [b'{"Responses":{']
+    for name, part in wanted.items():
+        separated = [b","] * (2 * len(part.items) - 1)
+        separated[::2] = part.items
+        pieces += (orjson.dumps(name), b":[", *separated, b"],")
+    pieces[-1] = b"]}"
     unprocessed = {
         name: {**part.request, "Keys": part.unprocessed} for name, part in wanted.items() if part.unprocessed
     }
@@ -184,7 +200,7 @@ def _body(body: dict[str, Any], tables: dict[str, Table], wanted: dict[str, _Wan
     if detail != "NONE":
         shown = [consumed(table, wanted[name].cost, detail) for name, table in tables.items()]
         capacity = b',"ConsumedCapacity":' + orjson.dumps(shown)
-    return body_of(b',"Responses":{%b}' % responses, b',"UnprocessedKeys":' + orjson.dumps(unprocessed), capacity)
+    return b"".join((*pieces, b',"UnprocessedKeys":', orjson.dumps(unprocessed), capacity, b"}"))
 
 
 SPEC = OperationSpec(

@@ -28,8 +28,10 @@ from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
 from trizone.router.items.members import batch_items
 from trizone.router.items.tables import with_tables
+from trizone.router.json_steps import encoded_each
 from trizone.router.plan import Call, Plan, Work
 from trizone.router.replies import retryable
+from trizone.router.steps import Steps, map_steps
 from trizone.router.transactions.requests import partition_id
 
 REQUESTS_MAX = 25
@@ -51,12 +53,13 @@ class _Write(msgspec.Struct):
 
 
 class _WriteTarget(msgspec.Struct, frozen=True):
-    """The request's `index`-th member, and the row that it writes."""
+    """The request's `index`-th member, the row that it writes, and a put's item as canonical JSON."""
 
     index: int
     table: Table
     row: bytes
     write: _Write
+    item: bytes
 
 
 @dataclass(slots=True)
@@ -70,33 +73,40 @@ class _Written:
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate and plan a BatchWriteItem request. Raises ApiError."""
-    requests: dict[str, list[dict[str, Any]]] = body["RequestItems"]
-    writes = {name: _writes(name, members) for name, members in requests.items()}
+    return context.plan_in_steps(_plan(body, context))
+
+
+def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
+    writes: dict[str, list[_Write]] = {}
+    for name, members in body["RequestItems"].items():
+        writes[name] = yield from _writes(name, members)
     if sum(len(members) for members in writes.values()) > REQUESTS_MAX:
         raise validation("Too many items requested for the BatchWriteItem call")
 
-    def for_tables(tables: dict[str, Table]) -> Plan:
+    def for_tables(tables: dict[str, Table]) -> Steps[Plan]:
         places: list[_WriteTarget] = []
         seen: set[tuple[int, bytes]] = set()
         for name, table in tables.items():
-            places += _places(table, writes[name], len(places), seen)
-        groups = _grouped(places, context.executor.topology)
+            places += yield from _places(table, writes[name], len(places), seen)
 
         async def run() -> bytes:
-            counted = not is_brief(body)
+            groups, counted = _grouped(places, context.executor.topology), not is_brief(body)
             results = await context.executor.call_all([_call(group, context, brief=not counted) for group in groups])
             written = _distribute(_by_member(groups, results, counted=counted), writes, tables, counted=counted)
+            for part in written.values():
+                if part.unprocessed:
+                    part.unprocessed = await context.compute(encoded_each(part.unprocessed))
             return _body(body, tables, written)
 
         return Work(run)
 
-    return with_tables(context, list(writes), for_tables)
+    return with_tables(context, list(writes), lambda tables: context.plan_in_steps(for_tables(tables)))
 
 
-def _writes(name: str, members: list[dict[str, Any]]) -> list[_Write]:
+def _writes(name: str, members: list[dict[str, Any]]) -> Steps[list[_Write]]:
     if not members:
         raise validation(f"The batch write request list for a table cannot be null or empty: {name}")
-    return [_write(member) for member in members]
+    return map_steps(_write, members)
 
 
 def _write(member: dict[str, Any]) -> _Write:
@@ -114,7 +124,7 @@ def _write(member: dict[str, Any]) -> _Write:
     return _Write(member, item, True, size)
 
 
-def _places(table: Table, writes: list[_Write], first: int, seen: set[tuple[int, bytes]]) -> list[_WriteTarget]:
+def _places(table: Table, writes: list[_Write], first: int, seen: set[tuple[int, bytes]]) -> Steps[list[_WriteTarget]]:
     """One table's members with their rows, the first of which is the request's member number `first`.
 
     `seen` are the rows of the request so far: a table may be named twice, by name and by ARN. Raises ApiError.
@@ -132,7 +142,8 @@ def _places(table: Table, writes: list[_Write], first: int, seen: set[tuple[int,
         if place in seen:
             raise validation("Provided list of item keys contains duplicates")
         seen.add(place)
-        places.append(_WriteTarget(index, table, row, write))
+        places.append(_WriteTarget(index, table, row, write, dump(write.item) if write.put else b""))
+        yield
     return places
 
 
@@ -163,11 +174,11 @@ def _call(group: list[_WriteTarget], context: RequestContext, *, brief: bool) ->
         operation = storage_pb2.Writes(
             keys=[place.row for place in group],
             operation_ids=[context.operation_id(place.index) for place in group],
-            items=[dump(place.write.item) if place.write.put else b"" for place in group],
+            items=[place.item for place in group],
             sizes=[place.write.size for place in group],
         )
     elif write.put:
-        operation = PlainPut(first.row, dump(write.item), write.size)
+        operation = PlainPut(first.row, first.item, write.size)
     else:
         operation = storage_pb2.Delete(key=first.row)
     return Call(

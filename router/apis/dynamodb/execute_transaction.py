@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+import orjson
+
 from trizone.cluster.cost import read_size
 from trizone.dynamo.errors import ApiError, resource_not_found, transaction_canceled, validation
 from trizone.dynamo.reasons import Reason
@@ -22,9 +24,11 @@ from trizone.router.items.statement_members import statement_items
 from trizone.router.items.statement_reads import projection_of, row_of, selected_row
 from trizone.router.items.statement_writes import DUPLICATE, StatementWrite, write_of
 from trizone.router.items.transaction_checks import Invalid, check_items_once, raise_invalid
+from trizone.router.json_steps import encoded_each
 from trizone.router.partiql.parse import Parsed, check_together, parse
 from trizone.router.partiql.statements import Delete, Select, Statement, Update, is_read, source_of
 from trizone.router.plan import Plan, Work, carry_out
+from trizone.router.steps import Steps
 from trizone.router.tables.strong import check_transactional
 from trizone.router.tables.table_lookup import own_table_name
 from trizone.router.transactions.answers import read_capacity, write_capacity
@@ -50,21 +54,28 @@ class _Statement:
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate and plan an ExecuteTransaction request. Raises ApiError."""
+    return context.plan_in_steps(_plan(body, context))
+
+
+def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     bodies = body["TransactStatements"]
     check_together(member["Statement"] for member in bodies)
-    parsed = [_parsed(index, member["Statement"], context) for index, member in enumerate(bodies)]
+    parsed = []
+    for index, member in enumerate(bodies):
+        parsed.append(_parsed(index, member["Statement"], context))
+        yield
     if len({is_read(each.statement) for each in parsed}) > 1:
         raise validation("ExecuteTransaction API does not support both read and write operations in the same request.")
-    statements = [
-        _Statement(member, each.statement, each.fill(member.get("Parameters")))
-        for member, each in zip(bodies, parsed, strict=True)
-    ]
+    statements = []
+    for member, each in zip(bodies, parsed, strict=True):
+        statements.append(_Statement(member, each.statement, each.fill(member.get("Parameters"))))
+        yield
     reads = is_read(statements[0].statement)
 
     async def run() -> bytes:
         tables = await _find_tables(statements, context)
         check_transactional(tables.values())
-        planned = (_plan_reads if reads else _plan_writes)(statements, tables, body, context)
+        planned = await context.compute((_plan_reads if reads else _plan_writes)(statements, tables, body, context))
         return await carry_out(planned, context.executor)
 
     return Work(run)
@@ -105,7 +116,7 @@ def _of_statement(index: int, message: str) -> ApiError:
 
 def _plan_reads(
     statements: Sequence[_Statement], tables: dict[str, Table], body: dict[str, Any], context: RequestContext
-) -> Plan:
+) -> Steps[Plan]:
     selects = [each.statement for each in statements if isinstance(each.statement, Select)]
     reads: list[Read] = []
     invalid: Invalid = {}
@@ -114,6 +125,7 @@ def _plan_reads(
             reads.append(_read(index, selects[index], each.values, tables[each.table], context))
         except ApiError as error:
             _sort_out(index, error, invalid)
+        yield
     check_items_once(reads)
     raise_invalid(len(statements), invalid)
 
@@ -139,7 +151,7 @@ def _read(index: int, select: Select, values: list[AttributeValue], table: Table
 
 def _plan_writes(
     statements: Sequence[_Statement], tables: dict[str, Table], body: dict[str, Any], context: RequestContext
-) -> Plan:
+) -> Steps[Plan]:
     writes: dict[int, StatementWrite] = {}
     invalid: Invalid = {}
     for index, each in enumerate(statements):
@@ -147,6 +159,7 @@ def _plan_writes(
             writes[index] = _write(each, tables[each.table], context)
         except ApiError as error:
             _sort_out(index, error, invalid)
+        yield
     members = [
         TransactionAction(index, each.table, each.key, each.row, wire_action(each.operation))
         for index, each in writes.items()
@@ -154,8 +167,11 @@ def _plan_writes(
     check_items_once(members)
     raise_invalid(len(statements), invalid)
     token = body.get("ClientRequestToken")
+    sent = body["TransactStatements"]
+    if context.is_large:
+        sent = yield from encoded_each(sent, orjson.OPT_SORT_KEYS)
     # Tokens of this operation are not those of TransactWriteItems.
-    identity = identity_of(context, token and f"ExecuteTransaction {token}", payload_of(body, "TransactStatements"))
+    identity = identity_of(context, token and f"ExecuteTransaction {token}", payload_of(body, sent))
 
     async def run() -> bytes:
         try:

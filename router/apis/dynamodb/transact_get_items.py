@@ -29,6 +29,7 @@ from trizone.router.items.transaction_checks import (
     raise_invalid,
 )
 from trizone.router.plan import Plan, Work
+from trizone.router.steps import Steps, map_steps
 from trizone.router.tables.strong import check_transactional
 from trizone.router.transactions.answers import read_capacity
 from trizone.router.transactions.reads import read_together
@@ -49,8 +50,12 @@ class _Get:
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate and plan a TransactGetItems request. Raises ApiError."""
+    return context.plan_in_steps(_plan(body, context))
+
+
+def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     check_regions("TransactGetItems", body, context.region)
-    gets = [_get(member["Get"]) for member in body["TransactItems"]]
+    gets = yield from map_steps(_get, body["TransactItems"])
 
     def for_tables(tables: dict[str, Table]) -> Plan:
         check_transactional(tables.values())
@@ -64,7 +69,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     return with_tables(context, list(dict.fromkeys(get.name for get in gets)), for_tables)
 
 
-def _get(parameters: dict[str, Any]) -> _Get:
+def _get(member: dict[str, Any]) -> _Get:
+    parameters = member["Get"]
     return _Get(parameters["TableName"], *compile_action("GetItem", parameters, "Key"))
 
 

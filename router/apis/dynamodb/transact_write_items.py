@@ -34,7 +34,9 @@ from trizone.router.items.transaction_checks import (
     compile_action,
     raise_invalid,
 )
+from trizone.router.json_steps import encoded_each
 from trizone.router.plan import Plan, Work
+from trizone.router.steps import Steps, map_steps
 from trizone.router.tables.strong import check_transactional
 from trizone.router.transactions.answers import collections, write_capacity
 from trizone.router.transactions.coordinator import Coordinator, TransactionIdentity
@@ -60,15 +62,22 @@ class _Action(msgspec.Struct):
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate and plan a TransactWriteItems request. Raises ApiError."""
+    return context.plan_in_steps(_plan(body, context))
+
+
+def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     check_regions("TransactWriteItems", body, context.region)
-    actions = [_action(member) for member in body["TransactItems"]]
+    actions = yield from map_steps(_action, body["TransactItems"])
     if (size := sum([action.size for action in actions])) > PAYLOAD_SIZE_MAX:
         raise validation(f"Transaction payload size cannot exceed 4MB. Payload Size: {size}")
 
-    def for_tables(tables: dict[str, Table]) -> Plan:
+    def for_tables(tables: dict[str, Table]) -> Steps[Plan]:
         check_transactional(tables.values())
-        members = _members(actions, tables)
-        identity = identity_of(context, body.get("ClientRequestToken"), payload_of(body, "TransactItems"))
+        members = yield from _members(actions, tables)
+        sent = body["TransactItems"]
+        if context.is_large:
+            sent = yield from encoded_each(sent, orjson.OPT_SORT_KEYS)
+        identity = identity_of(context, body.get("ClientRequestToken"), payload_of(body, sent))
 
         async def run() -> bytes:
             outcome = await Coordinator(context, members, identity, brief=is_brief(body)).run()
@@ -79,16 +88,17 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
         return Work(run)
 
-    return with_tables(context, list({action.parameters["TableName"]: None for action in actions}), for_tables)
+    names = list({action.parameters["TableName"]: None for action in actions})
+    return with_tables(context, names, lambda tables: context.plan_in_steps(for_tables(tables)))
 
 
-def payload_of(body: dict[str, Any], actions: str) -> object:
-    """The data that must match between requests with one token: the member `actions` and the response options.
+def payload_of(body: dict[str, Any], actions: object) -> object:
+    """The data that must match between requests with one token: its `actions` and the response options.
 
     Without such options it is the actions alone, as in the tokens that version 0.1.0 stored.
     """
     options = {name: body[name] for name in _RESPONSE_OPTIONS if body.get(name, "NONE") != "NONE"}
-    return [body[actions], options] if options else body[actions]
+    return [actions, options] if options else actions
 
 
 def identity_of(context: RequestContext, token: str | None, payload: object) -> TransactionIdentity:
@@ -120,7 +130,7 @@ def _action(member: dict[str, Any]) -> _Action:
 # --- checks against the table ---
 
 
-def _members(actions: Sequence[_Action], tables: dict[str, Table]) -> list[TransactionAction]:
+def _members(actions: Sequence[_Action], tables: dict[str, Table]) -> Steps[list[TransactionAction]]:
     members: list[TransactionAction] = []
     invalid: Invalid = {}
     for index, action in enumerate(actions):
@@ -129,6 +139,7 @@ def _members(actions: Sequence[_Action], tables: dict[str, Table]) -> list[Trans
             members.append(_member(index, action, table))
         except ApiError as error:
             invalid[index] = error.detached()
+        yield
     check_items_once(members)
     raise_invalid(len(actions), invalid)
     return members

@@ -21,6 +21,7 @@ from trizone.dynamo.strict import rules_in_force
 from trizone.router.catalog import RouterCatalog
 from trizone.router.context import RequestContext
 from trizone.router.jobs.run import JobContext
+from trizone.router.step_runner import StepRunner
 
 
 class OfflineCatalog(RouterCatalog):
@@ -80,6 +81,7 @@ def request_context(
         storage=ConfiguredStorage(settings),
         unlock=unlock_with(settings, clock, random),
         background=Tasks(),
+        steps=StepRunner(clock),
     )
     return replace(context, **fields)
 

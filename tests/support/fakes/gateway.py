@@ -62,7 +62,7 @@ def with_plans(api, plans):
     return replace(api, specs={name: OperationSpec(plan, on_table) for name, plan in plans.items()})
 
 
-def gateway_of(apis=APIS, *, observer=None, admin_routes=(), **context) -> Gateway:
+def gateway_of(apis=APIS, *, observer=None, admin_routes=(), guard=None, **context) -> Gateway:
     """Build a gateway with metrics and no active fault. `context` is for `request_context`."""
     built = request_context(**context)
     transport = MemoryTransport(MemoryNetwork())
@@ -74,6 +74,7 @@ def gateway_of(apis=APIS, *, observer=None, admin_routes=(), **context) -> Gatew
     return Gateway(
         apis,
         built,
+        guard=guard,
         observer=observer,
         faults=faults,
         history=history,

@@ -14,6 +14,7 @@ from trizone.router.http.bodies import inflate_request
 from trizone.router.http.connection import HttpConnection
 from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
 from trizone.router.http.server import HttpServer
+from trizone.router.steps import at_once
 
 
 @dataclass
@@ -90,7 +91,9 @@ class Client:
 
     def _inflating(self, received: HttpRequest, respond: Respond) -> None:
         """What the request queue does for a compressed body, at once."""
-        if b"content-encoding" in received.headers and (error := inflate_request(received, self.server.body_max)):
+        if b"content-encoding" in received.headers and (
+            error := at_once(inflate_request(received, self.server.body_max))
+        ):
             respond(error)
         else:
             self._inner(received, respond)

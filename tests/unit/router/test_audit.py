@@ -95,7 +95,7 @@ async def test_a_new_route_is_audited_unless_it_only_gets(lines):
 
 
 @pytest.mark.parametrize("formatter", [ConsoleFormatter, JsonFormatter])
-@pytest.mark.parametrize("name", ["a\nb\rc", 'a" user=root', "a\u202e\u2028\x1b[2K\x85", "a b=" * 9_000])
+@pytest.mark.parametrize("name", ["a\nb\rc", 'a" user=root', "a\u202e\u2028\x1b[2K\x85", "a b=" * 7_000])
 def test_a_clients_text_forges_no_line_or_field(lines, formatter, name):
     delete(deleting(), name, credential='k="\t')
     (line,) = map(formatter("router").format, lines())

@@ -118,9 +118,12 @@ def test_a2_a_text_with_quotes_still_makes_json() -> None:
     assert answer.json == {"__type": "com.amazon.coral.validate#ValidationException", "message": text}
 
 
-def test_a5_a_body_of_ten_megabytes() -> None:
+async def test_a5_a_body_of_ten_megabytes() -> None:
     body = orjson.dumps({"TableName": "abc", "FilterExpression": "x" * (10 << 20)})
-    assert Front(empty).send(body).status == 200
+    request = HttpRequest(b"POST", b"/", {b"x-amz-target": b"DynamoDB_20120810.Scan"}, body)
+    answer = asyncio.get_running_loop().create_future()
+    Front(empty).gateway.handle(request, answer.set_result)
+    assert (await answer).status == 200
 
 
 @pytest.mark.parametrize("plan", [empty, refuse(validation("no"))])

@@ -13,10 +13,10 @@ from trizone.dynamo.expressions.operands import value_of
 from trizone.dynamo.expressions.tree import ListAppend, Path
 from trizone.dynamo.expressions.update import apply_update
 from trizone.formats import json_size
-from trizone.router import json_protocol
 from trizone.router.apis.dynamodb import DYNAMODB
-from trizone.router.http.messages import HttpRequest
 from trizone.router.json_protocol import MEMBERS_MAX
+from trizone.router.json_steps import JsonPieces
+from trizone.router.steps import at_once
 
 ONE = {"N": "1"}
 MANY = range(MEMBERS_MAX + 1)
@@ -24,11 +24,11 @@ MANY = range(MEMBERS_MAX + 1)
 
 def decode(operation, body):
     text = body if isinstance(body, bytes) else json.dumps(body).encode()
-    return DYNAMODB.protocol.decode(HttpRequest(b"POST", b"/", {}, text), DYNAMODB.shapes[operation])
+    return at_once(DYNAMODB.protocol.decode_large(text, DYNAMODB.shapes[operation], JsonPieces()))
 
 
 def test_too_many_values_are_refused_before_they_are_built(monkeypatch):
-    monkeypatch.setattr(json_protocol, "orjson", None)
+    monkeypatch.delattr(JsonPieces, "decode")
     with pytest.raises(ApiError, match="3,500,000 JSON values"):
         decode("ListTables", b'{"x":[' + b"[]," * 2_000_000 + b"0]}")
 

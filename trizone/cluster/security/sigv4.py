@@ -51,13 +51,14 @@ _MUST_BE_SIGNED = {b"x-amz-target": "'X-Amz-Target'", b"x-amz-date": "'X-Amz-Dat
 
 class Request(NamedTuple):
     """The signed parts of a request. `target` is the request line's path and query, `headers` have lower-case names,
-    and `body` is the raw body.
+    and `body` is the raw body. `body_hash` is its SHA-256 in hex, if that is already known.
     """
 
     method: bytes
     target: bytes
     headers: Mapping[bytes, bytes]
     body: bytes
+    body_hash: str = ""
 
 
 class Head(NamedTuple):
@@ -286,7 +287,7 @@ class Verifier(Generic[H]):
         return key
 
     def _matches(self, claim: Claim, request: Request, key: bytes) -> bool:
-        payload = sha256(request.body).hexdigest().encode()
+        payload = (request.body_hash or sha256(request.body).hexdigest()).encode()
         lines = canonical_headers(request.headers, claim.head.prefixes)
         target = request.target
         if target == b"/":

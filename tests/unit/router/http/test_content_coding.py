@@ -1,9 +1,13 @@
-"""The choice of a response's content coding."""
+"""The choice of a response's content coding, and the decompression of requests."""
+
+import gzip
+import zlib
 
 import pytest
 
 from tests.support.fakes.router_http import Client, post
-from trizone.router.http.content_coding import accepted_coding
+from trizone.router.http import content_coding
+from trizone.router.http.content_coding import accepted_coding, decompress
 
 
 @pytest.mark.parametrize(
@@ -34,3 +38,15 @@ def test_only_the_first_of_two_headers_counts(first, second, coding):
     client.send(post(b"x" * 5_000, Accept_Encoding=first, accept_encoding=second))
     assert client.answer.headers.get("content-encoding") == coding
     assert client.received[0].headers[b"accept-encoding"] == f"{first},{second}".encode()
+
+
+@pytest.mark.parametrize("step_bytes", [1, 7, 31, 1 << 20])
+def test_decompression_does_not_depend_on_where_its_steps_end(monkeypatch, step_bytes):
+    monkeypatch.setattr(content_coding, "SLICE_BYTES", step_bytes)
+    text = b"a" * 200 + b"the end"
+    one = gzip.compress(text)
+    assert decompress(one + gzip.compress(b"") + one, b"gzip", 2 * len(text)) == 2 * text
+    assert decompress(zlib.compress(one), b"gzip, deflate", len(text)) == text
+    assert decompress(one, b"gzip", 100) == text[:101]
+    invalid = [one + b"x", one + b"junk", one * 17, *(one[:end] for end in range(len(one)))]
+    assert {decompress(each, b"gzip", 10_000) for each in invalid} == {None}

@@ -10,7 +10,8 @@ import pytest
 
 from tests.support.operations import OPERATIONS
 from trizone.router.http.fair_queue import FLOWS_KEPT, HEAVY_POOL, WAITING_BYTES_MAX, FairQueue
-from trizone.router.http.request_weight import WEIGHT_MIN, flow_and_weight
+from trizone.router.http.request_weight import WEIGHT_MIN, flow_and_weight, flow_and_whole_weight
+from trizone.router.steps import at_once
 
 MIB = 1 << 20
 
@@ -143,5 +144,6 @@ def test_a_flow_runs_one_heavy_request_at_a_time_while_replies_pile_up(weight):
 
 def test_objects_after_a_long_text_count_in_the_weight_of_a_very_large_body():
     text, numbers = {"S": "x" * 300_000}, {"L": [{"N": "1"}] * 70_000}
-    _, weight = estimate("PutItem", {"Item": {"a": text, "b": numbers}})
+    body = json.dumps({"Item": {"a": text, "b": numbers}}).encode()
+    _, weight = at_once(flow_and_whole_weight(b"PutItem", OPERATIONS["PutItem"].spec.weight, body))
     assert weight > 70_000 * 128

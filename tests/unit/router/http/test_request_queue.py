@@ -11,10 +11,12 @@ import pytest
 
 from tests.support.operations import OPERATIONS
 from tests.support.simulated.virtual_loop import run_virtual
+from trizone.router.http.bodies import encode
 from trizone.router.http.buffers import UnsentReplies
 from trizone.router.http.fair_queue import FLOW_WEIGHT, WAITING_BYTES_MAX
 from trizone.router.http.messages import NO_REPLY, HttpRequest, HttpResponse
 from trizone.router.http.request_queue import CALM_REQUESTS, REQUESTS_MAX, RequestQueue
+from trizone.router.step_runner import StepRunner
 
 MIB = 1 << 20
 
@@ -37,6 +39,7 @@ class Router:
             self.running.__len__,
             self.replies,
             weights={f"DynamoDB_20120810.{name}".encode(): each.spec.weight for name, each in OPERATIONS.items()},
+            steps=StepRunner(clock),
             wait_seconds=20,
             body_max=16 * MIB,
         )
@@ -133,7 +136,8 @@ async def test_a_request_that_has_waited_too_long_is_refused_and_never_starts(ro
 @virtual
 async def test_a_request_learns_how_long_it_has_waited(router):
     late = request("PutItem", padding=MIB)
-    await router.send(request("PutItem", padding=FLOW_WEIGHT), late)
+    await router.send(request("PutItem", padding=FLOW_WEIGHT))
+    await router.send(late)
     await asyncio.sleep(0.3)
     await router.finish(1)
     assert router.runs(late)
@@ -154,7 +158,8 @@ async def test_past_its_bound_a_flow_is_refused_at_once_and_others_are_not(route
 @virtual
 async def test_a_waiting_request_whose_client_has_left_never_starts(router):
     gone = request("PutItem", padding=MIB)
-    await router.send(request("PutItem", padding=FLOW_WEIGHT), gone)
+    await router.send(request("PutItem", padding=FLOW_WEIGHT))
+    await router.send(gone)
     gone.has_left = True
     await asyncio.sleep(0.1)
     await router.finish(1)
@@ -202,3 +207,16 @@ async def test_a_burst_of_compressed_requests_waits_compressed(router):
     while router.running:
         await router.finish(len(router.running))
     assert [answer.status for answer in router.answers] == [200] * 40
+
+
+@virtual
+async def test_a_large_reply_is_compressed_once_and_in_later_iterations(router):
+    asking = request("BatchGetItem")
+    asking.headers[b"accept-encoding"] = b"gzip"
+    await router.send(asking)
+    body = b"".join(b"%d," % number for number in range(500_000))
+    router.running.pop()[1](HttpResponse(200, body, ""))
+    assert (router.answers, asking.is_answered) == ([], True)
+    await router.send()
+    head, sent = encode(router.answers[0], asking.headers, b"", b"")
+    assert (head.count(b"content-encoding: gzip"), gzip.decompress(sent) == body) == (1, True)

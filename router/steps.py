@@ -1,0 +1,41 @@
+"""Divides long computations into steps, between which a `StepRunner` lets other requests be served. Pure.
+
+A computation is a generator that yields wherever it may be interrupted. The same generator runs at once for a small
+input, so the result and the order of errors do not depend on the size.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterable
+from typing import Final, TypeAlias, TypeVar
+
+SLICE_BYTES: Final = 1 << 20
+"""Hashing, searching or compressing this much takes a few milliseconds at most."""
+
+_Input = TypeVar("_Input")
+_Result = TypeVar("_Result")
+Steps: TypeAlias = Generator[None, None, _Result]
+
+
+def at_once(steps: Steps[_Result]) -> _Result:
+    """Run all steps without a pause, and return the result."""
+    try:
+        while True:
+            next(steps)
+    except StopIteration as end:
+        result: _Result = end.value
+        return result
+
+
+def map_steps(function: Callable[[_Input], _Result], inputs: Iterable[_Input]) -> Steps[list[_Result]]:
+    """Apply the function to one input in each step, and return the results."""
+    results = []
+    for each in inputs:
+        results.append(function(each))
+        yield
+    return results
+
+
+def slices(data: bytes) -> Iterable[bytes]:
+    """Yield the data in parts that are each one step's work."""
+    return (data[at : at + SLICE_BYTES] for at in range(0, len(data), SLICE_BYTES))
