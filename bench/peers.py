@@ -1,18 +1,22 @@
 """`make bench-peers`: Trizone beside other servers of DynamoDB's API, in turns, on this machine.
 
 The parts: `application` is one application test through boto3, `pytest` the same test with our fixture and with moto's
-mock, `rates` are requests a second, and `partitions` compares 100 partitions with one. Each writes its own files.
+mock, `rates` are requests a second, `etcd` compares puts and gets with three members of etcd, and `partitions` compares
+100 partitions with one. Each writes its own files.
 """
 
 from __future__ import annotations
 
 import argparse
+import sys
 import time
 import uuid
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import partial
+from itertools import cycle
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import boto3
 import uvloop
@@ -20,8 +24,10 @@ import uvloop
 from bench.__main__ import LOAD_CONNECTIONS
 from bench.application import application_test
 from bench.comparison import COMPARISON, TABLE_WORKLOADS
+from bench.harness import grpc_load
 from bench.harness.calls import call, prepare
-from bench.harness.load import all_of, for_seconds, run
+from bench.harness.etcd import etcd_workloads, program, started_etcd
+from bench.harness.load import Measured, all_of, for_seconds, run
 from bench.harness.peer_servers import PEERS, install, started
 from bench.harness.pytest_runs import SUITES, pytest_milliseconds
 from bench.harness.requests import Requests
@@ -51,8 +57,11 @@ FAILED_SHARE_MAX = 0.05
 
 
 class Server(NamedTuple):
+    """`load` sends requests to it, and has the arguments of `run`."""
+
     endpoint: str
     pids: list[int]
+    load: Callable[[str, Callable[[], bytes | None], int], Coroutine[Any, Any, Measured]] = run
 
 
 @contextmanager
@@ -111,6 +120,29 @@ def rates(options: argparse.Namespace) -> Results:
     return results
 
 
+def beside_etcd(options: argparse.Namespace) -> Results:
+    """Puts and consistent gets beside etcd, through its HTTP gateway and through gRPC, also from a single client."""
+    results, executable = Results("requests a second", (OURS,)), program()
+    with started_cluster([]) as (endpoint, pids, data), started_etcd(executable, data.parent / "etcd") as etcd:
+        made, workloads = Requests(endpoint.rstrip("/"), "items"), etcd_workloads()
+        prepare(made.endpoint, made.table)
+        uvloop.run(run(made.endpoint, all_of(made.loading()), LOAD_CONNECTIONS))
+        if uvloop.run(run(etcd.leader, all_of(workloads["put 1 KB"].http), LOAD_CONNECTIONS)).errors:
+            sys.exit("etcd did not take all items.")
+        http, grpc = f"etcd {etcd.version} HTTP", f"etcd {etcd.version} gRPC"
+        for name, workload in workloads.items():
+            servers = {
+                OURS: Server(made.endpoint, pids),
+                http: Server(etcd.leader, etcd.pids),
+                grpc: Server(etcd.leader, etcd.pids, partial(grpc_load.run, method=workload.method)),
+            }
+            ours = made.workload(name, COMPARISON[name])
+            requests = {OURS: ours, http: cycle(workload.http), grpc: cycle(workload.messages)}
+            turns = {name: options.connections, f"{name}, 1 connection": 1}
+            _measure_in_turns(results, servers, requests, turns, options)
+    return results
+
+
 def partitions(options: argparse.Namespace) -> Results:
     """Puts and gets on a table of 100 partitions, and on a table of one."""
     counts = {"100 partitions": 100, "1 partition": 1}
@@ -138,25 +170,37 @@ def compare(
             indexes = [(table, index) for index in TABLE_WORKLOADS[table].indexes]
         else:
             requests = {name: made.workload(workload, COMPARISON[workload]) for name, made in tables.items()}
-        for row, connections in turns.items():
-            print(f"measuring {row}", flush=True)
-            for _ in range(options.rounds):
-                for name, server in servers.items():
-                    rate, details = _measure(server, requests[name], connections, options.seconds, indexes)
-                    if rate and details["errors"] > FAILED_SHARE_MAX * rate * options.seconds:
-                        results.warnings.append(f"{row}, {name}: {details['errors']} requests of a round failed.")
-                    results.add(name, {row: rate})
-                    results.details.append({"workload": row, "server": name, **details})
+        _measure_in_turns(results, servers, requests, turns, options, indexes)
+
+
+def _measure_in_turns(
+    results: Results,
+    servers: Mapping[str, Server],
+    requests: Mapping[str, Iterator[bytes]],
+    turns: Mapping[str, int],
+    options: argparse.Namespace,
+    indexes: Sequence[tuple[str, str]] = (),
+) -> None:
+    """Add all rounds of one workload. `turns` has the number of connections for each row."""
+    for row, connections in turns.items():
+        print(f"measuring {row}", flush=True)
+        for _ in range(options.rounds):
+            for name, server in servers.items():
+                rate, details = _measure(server, requests[name], connections, options.seconds, indexes)
+                if rate and details["errors"] > FAILED_SHARE_MAX * rate * options.seconds:
+                    results.warnings.append(f"{row}, {name}: {details['errors']} requests of a round failed.")
+                results.add(name, {row: rate})
+                results.details.append({"workload": row, "server": name, **details})
 
 
 def _measure(
     server: Server, requests: Iterator[bytes], connections: int, seconds: float, indexes: Sequence[tuple[str, str]]
 ) -> tuple[float, dict[str, float]]:
     """Successful requests a second, and the other figures. The time includes updating the `indexes`."""
-    uvloop.run(run(server.endpoint, for_seconds(requests, WARM_UP_S), connections))
+    uvloop.run(server.load(server.endpoint, for_seconds(requests, WARM_UP_S), connections))
     _index_lag(server, indexes)
     before = cpu_seconds(server.pids)
-    measured = uvloop.run(run(server.endpoint, for_seconds(requests, seconds), connections))
+    measured = uvloop.run(server.load(server.endpoint, for_seconds(requests, seconds), connections))
     lag = _index_lag(server, indexes)
     settling = settle(server.pids)
     answers = len(measured.latencies)
@@ -183,7 +227,13 @@ def _index_lag(server: Server, indexes: Sequence[tuple[str, str]]) -> float:
     return time.monotonic() - began
 
 
-PARTS = {"application": application, "pytest": pytest_runs, "rates": rates, "partitions": partitions}
+PARTS = {
+    "application": application,
+    "pytest": pytest_runs,
+    "rates": rates,
+    "etcd": beside_etcd,
+    "partitions": partitions,
+}
 
 
 def _arguments() -> argparse.Namespace:
@@ -193,7 +243,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--workloads", nargs="+", choices=workloads, default=workloads, help="of the rates (all)")
     parser.add_argument("--peers", type=lambda text: text.split(","), default=peers, help=f"({','.join(peers)})")
     parser.add_argument("--connections", type=int, default=64, help="(64)")
-    parser.add_argument("--seconds", type=float, default=1.0, help="per measurement of a rate (1)")
+    parser.add_argument("--seconds", type=float, default=3.0, help="per measurement of a rate (3)")
     parser.add_argument("--rounds", type=int, default=3, help=f"{TESTS_PER_ROUND} application tests are one round (3)")
     parser.add_argument("--out", default="bench/results/peers", help="how the names of the files start")
     options = parser.parse_args()

@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 QUARTILES_FROM = 8
-"""With fewer rounds, the spread is the whole range."""
+"""With fewer rounds, the spread is the whole range. With more, that has a table of its own."""
 COLORS = ("#d62728", "#1f77b4", "#aec7e8", "#2ca02c", "#98df8a", "#9467bd", "#8c564b")
 
 
@@ -46,11 +46,13 @@ class Results:
             workload: [_summary(_ratios(found[ours], found[other])) for ours, other in pairs]
             for workload, found in self.rounds.items()
         }
+        extremes = {workload: [_extremes(found[name]) for name in first] for workload, found in self.rounds.items()}
         spread = "quartiles" if count >= QUARTILES_FROM else "lowest and highest"
         return "\n".join(
             (
                 f"Medians of {count} rounds, with the {spread}.\n",
                 markdown_table(self.unit, first, figures),
+                *([markdown_table("lowest and highest", first, extremes)] if count >= QUARTILES_FROM else []),
                 markdown_table(f"ratio of {self.unit}", map(" / ".join, pairs), ratios),
                 *(f"{warning}\n" for warning in self.warnings),
             )
@@ -96,6 +98,10 @@ def _summary(values: Sequence[float]) -> str:
         return "–"
     low, *_, high = statistics.quantiles(values) if len(values) >= QUARTILES_FROM else (min(values), max(values))
     return f"{_number(statistics.median(values))} ({_number(low)} to {_number(high)})"
+
+
+def _extremes(values: Sequence[float]) -> str:
+    return f"{_number(min(values))} to {_number(max(values))}" if any(values) else "–"
 
 
 def _number(value: float) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shutil
 import signal
 import sys
 from argparse import Namespace
@@ -14,6 +15,7 @@ from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
+import grpc
 import pytest
 import uvloop
 
@@ -22,14 +24,14 @@ from bench.__main__ import ALL, bench
 from bench.application import application_test
 from bench.comparison import COMPARISON, INDEX_KEYS, TABLE_WORKLOADS
 from bench.expressions import EXPRESSIONS
-from bench.harness import requests
+from bench.harness import grpc_load, requests
 from bench.harness.calls import call
 from bench.harness.load import Measured, all_of, run
 from bench.harness.pytest_runs import pytest_milliseconds
 from bench.harness.requests import WORKLOADS, http_request
 from bench.harness.results import Results
 from bench.lag import row
-from bench.peers import INDEXED, compare, running
+from bench.peers import INDEXED, beside_etcd, compare, running
 from bench.transactions import TRANSACTIONS
 
 pytestmark = pytest.mark.extended
@@ -112,6 +114,38 @@ def test_the_spread_of_many_rounds_is_their_quartiles() -> None:
     for number in range(1, 12):
         results.add("ours", {"test": 100 * number})
     assert "| test | 600 (300 to 900) |" in results.tables()
+    assert "| test | 100 to 1,100 |" in results.tables()
+
+
+async def test_the_grpc_client_delivers_every_message_and_counts_errors() -> None:
+    received = []
+
+    async def handle(message: bytes, context: Any) -> bytes:
+        received.append(message)
+        if message == b"wrong":
+            await context.abort(grpc.StatusCode.INVALID_ARGUMENT, "no")
+        return message
+
+    methods = {"Call": grpc.unary_unary_rpc_method_handler(handle)}
+    server = grpc.aio.server(handlers=[grpc.method_handlers_generic_handler("test", methods)])
+    port = server.add_insecure_port("127.0.0.1:0")
+    await server.start()
+    messages = [b"wrong", *(b"%01000d" % number for number in range(200))]  # more than the first window
+    try:
+        measured = await grpc_load.run(f"http://127.0.0.1:{port}", all_of(messages), 100, method="/test/Call")
+    finally:
+        await server.stop(None)
+    assert (len(measured.latencies), measured.errors, sorted(received)) == (200, 1, sorted(messages))
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("etcd"), reason="put etcd on the PATH")
+def test_etcd_is_measured_through_both_protocols(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(requests, "ITEMS", 20)
+    monkeypatch.setattr(requests, "QUERY_PARTITIONS", 1)
+    results = beside_etcd(Namespace(connections=4, rounds=1, seconds=0.1))
+    assert [each["errors"] for each in results.details] == [0] * 12
+    assert all(rate > 0 for found in results.rounds.values() for (rate,) in found.values())
 
 
 def test_the_application_test_makes_its_requests_and_leaves_no_table(trizone_client: Any) -> None:
