@@ -76,7 +76,12 @@ ONLY_IN = {
     ),
     "yaml": ("trizone/templates/document.py",),
     "boto3": ("trizone/in_process.py", "trizone/suite.py"),
-    "pytest": ("trizone/pytest_plugin.py", "trizone/suites/pytest_hooks.py", "trizone/suites/pytest_check.py"),
+    "pytest": (
+        "trizone/pytest_plugin.py",
+        "trizone/suites/pytest_hooks.py",
+        "trizone/suites/pytest_check.py",
+        "trizone/suites/pytest_marker.py",
+    ),
 }
 
 # Pure folders, each with the modules that are its shell. Elsewhere a module is pure if its docstring says "Pure".
@@ -107,8 +112,8 @@ PURE = {
     "trizone/dynamo": "",
     "trizone/replication": "",
     "trizone/scenario/checkers": "history",
-    "trizone/templates": "cdk compose function_code functions images loading nested plugins project reading "
-    "samconfig serverless variables",
+    "trizone/templates": "cdk compose dotenv function_code functions images loading nested other_tools plugins "
+    "project reading samconfig serverless variables",
 }
 
 IMPURE_MODULES = {
