@@ -14,8 +14,8 @@ TURN_MAX_S: Final = 0.02
 """A turn is as long as the pause before it, within these bounds, so that a busy router does not starve the steps."""
 PAUSE_ITERATIONS: Final = 4
 """Of the event loop. Reading a small request, handling it and sending its call take one each."""
-LONG_PAUSE_S: Final = 0.01
-"""After a turn that overran `TURN_MAX_S`, so that the requests which it held up can end before the next one."""
+OVERRUN_PAUSE_SHARE: Final = 0.5
+"""A turn's time beyond `TURN_MAX_S` adds this share to the pause, so that the requests which it held up can end."""
 
 _Result = TypeVar("_Result")
 
@@ -44,8 +44,8 @@ class StepRunner:
             self._step(*self._waiting.popleft())
             now = self._clock.boottime()
         loop = asyncio.get_running_loop()
-        if now - began > TURN_MAX_S:
-            loop.call_later(LONG_PAUSE_S, self._pause, now, 1)
+        if (overrun_s := now - began - TURN_MAX_S) > 0:
+            loop.call_later(OVERRUN_PAUSE_SHARE * overrun_s, self._pause, now, PAUSE_ITERATIONS)
         else:
             loop.call_soon(self._pause, now, PAUSE_ITERATIONS)
 

@@ -13,7 +13,7 @@ import msgspec
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import types
 from trizone.dynamo.strict import StrictRule
-from trizone.dynamo.values import AttributeValue, canonical_value
+from trizone.dynamo.values import AttributeValue, canonical_item
 from trizone.router.partiql.build import build
 from trizone.router.partiql.grammar import read
 from trizone.router.partiql.slots import Slots
@@ -50,7 +50,8 @@ class Parsed(msgspec.Struct, frozen=True, eq=False):
 
         Raises ValidationException, or SerializationException for parameters that are no attribute values.
         """
-        given = [canonical_value(parameter) for parameter in parameters or ()]
+        # As an item's attribute, a value that is already canonical is checked in C.
+        given = [canonical_item({"?": parameter})["?"] for parameter in parameters or ()]
         if len(given) != self.parameter_count:
             raise validation("Number of parameters in request and statement don't match.")
         values = [fill(template, given) for template in self.templates]

@@ -15,6 +15,7 @@ from tests.support.fakes.gateway import NoNodes, Unchangeable, gateway_of
 from tests.support.fakes.router import ManualClock
 from tests.support.samples.access import PREFIX, allow, policy
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
+from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.monitoring import request_feed
 from trizone.dynamo.access.user import AccessKey, User
 from trizone.router.access.credentials import Credentials, KnownKey
@@ -156,6 +157,20 @@ async def test_a_busy_loop_gives_longer_turns():
     clock, log = ManualClock(), []
     future = StepRunner(clock).run(_ticking(clock, log, "a", 10))
     assert await _watched([future], clock, log, other_work_s=TURN_MAX_S / 4) == "aa....aaaaaaaa"
+
+
+def test_a_step_that_overruns_is_followed_by_a_longer_pause():
+    def steps(clock, loop):
+        clock.now += TURN_MAX_S + 0.1
+        ended_at = loop.time()
+        yield
+        return loop.time() - ended_at
+
+    async def pause():
+        clock = ManualClock()
+        return await StepRunner(clock).run(steps(clock, asyncio.get_running_loop()))
+
+    assert run_virtual(pause()) == pytest.approx(0.05, abs=0.001)
 
 
 async def test_a_failed_or_cancelled_computation_does_not_stop_the_others():
