@@ -65,7 +65,7 @@ class Control:
         self._serving = False
         self._role_listeners: list[Callable[[], None]] = []
         self._rules = rules
-        self._index_delay = IndexDelay(index_delay_s)
+        self.index_delay = IndexDelay(index_delay_s)
         self._repairs_due = 0.0
         self._look_by = 0.0
         self._silence_check_at = 0.0
@@ -198,13 +198,17 @@ class Control:
             listener()
         self._announce()
 
+    def plan_soon(self) -> None:
+        """Have the plan made again, because something that it waits for has happened."""
+        self._work.set()
+
     # --- node reports ---
 
     def heard(self, report: node_pb2.Report) -> None:
         """Record a node's report. Unchanged reports trigger planning only periodically, to time out silent nodes."""
         now = self.now()
         self.view = self.view.with_report(report, now)
-        if not report.unchanged or now >= min(self._look_by, self._index_delay.next_deadline):
+        if not report.unchanged or now >= min(self._look_by, self.index_delay.next_deadline):
             self._work.set()
         elif now >= self._silence_check_at:
             self._silence_check_at = now + SILENT_NODE_INTERVAL_S
@@ -306,7 +310,7 @@ class Control:
             _log.exception("a planned change could not be made")
 
     def _plan_tables(self) -> list[Action]:
-        return self._index_delay.due(plan_tables(self.topology, self.view), self.now(), self.topology.table)
+        return self.index_delay.due(plan_tables(self.topology, self.view), self.now(), self.topology.table)
 
     def _renewed(self, action: Action, catalog: Catalog) -> CatalogChange | None:
         """Plans again if other changes came first. A stream of them would otherwise outdate every plan."""

@@ -32,6 +32,7 @@ from trizone.autoadmin.early_ledger import provide_ledger
 from trizone.autoadmin.events import EventLog
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.foreign_peers import ForeignPeers
+from trizone.autoadmin.index_checks import IndexChecks
 from trizone.autoadmin.jobs import with_current_jobs
 from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.node_sessions import NodeSessions
@@ -135,6 +136,7 @@ class AutoAdmin:
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
         self._foreign_peers = foreign_peers = ForeignPeers(settings.cluster_id)
         tasks = self._member.tasks
+        self._control.index_delay.verified = IndexChecks(self._control, transport, tasks).verified
         self.node_witness = NodeWitness(self._control, self._member)
         self._sessions = NodeSessions(
             self._control, self._adoption, self._levels, foreign_peers, self.splits, tasks, self.node_witness

@@ -110,7 +110,8 @@ services:
       TRIZONE_CREDENTIALS_FILE: /cluster/admin.toml
       TRIZONE_KEY_FILE: /cluster/access-keys.key
       TRIZONE_ARCHIVE: file:///archive
-    volumes: ["cluster:/cluster:ro", "archive:/archive"]
+    # Imports sort their rows in /tmp.
+    volumes: ["cluster:/cluster:ro", "archive:/archive", "/tmp"]
 
   haproxy:
     image: haproxy:2.8

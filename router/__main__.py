@@ -8,6 +8,7 @@ import logging
 import os
 import sys
 
+from trizone.cluster.blocks.scratch import local_scratch
 from trizone.cluster.configuration import GATE_VARIABLE
 from trizone.cluster.monitoring.clock_metrics import ClockMetrics
 from trizone.cluster.monitoring.status_server import StatusServer
@@ -56,6 +57,7 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
             known_keys,
             image_start=start,
             metrics=status.metrics,
+            scratch=local_scratch(settings.archive_reserve_bytes),
         )
         registry.register(RouterMetrics(router))
         registry.register(ClockMetrics(settings.region, router.time_keeper.state))

@@ -11,6 +11,7 @@ from functools import partial
 from importlib import import_module
 
 from trizone.cluster.archive.keys import Unlock, unlock_with
+from trizone.cluster.blocks.scratch import Scratch
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.clients.commands import AdminConnection
 from trizone.cluster.faults.agent import FaultAgent
@@ -23,6 +24,7 @@ from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.image import IMITATES, PLAIN
 from trizone.cluster.runtime.imports import LazyMapping
+from trizone.cluster.runtime.pace import ClientActivity, TimeShare
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.security.https import HttpsContext
@@ -59,7 +61,7 @@ from trizone.router.http.cross_origin import ANY, CrossOrigin
 from trizone.router.http.limits import Limits
 from trizone.router.http.request_queue import RequestQueue
 from trizone.router.http.server import HttpServer
-from trizone.router.jobs.run import JobContext
+from trizone.router.jobs.run import JOBS_SHARE, JobContext
 from trizone.router.jobs.runner import JobRunner
 from trizone.router.metrics import RequestMetrics
 from trizone.router.reads.index_wait import IndexWaitingExecutor
@@ -108,6 +110,7 @@ class Router:
         replies: UnsentReplies | None = None,
         add_followers: Callable[[bool], Awaitable[None]] | None = None,
         metrics: Callable[[], Awaitable[bytes]] | None = None,
+        scratch: Scratch | None = None,
     ) -> None:
         """`keyring` decrypts the secrets of the catalog's users. `known_keys` come from the credentials file.
 
@@ -116,6 +119,7 @@ class Router:
         `replies` are those of another HTTP server that adds requests to `queue`.
         `add_followers(for_good)` completes a single process's lazy partitions before a fault or an operator meets them.
         `metrics` returns the process's metrics, for a support bundle.
+        Imports sort their rows in `scratch`, and without it in memory, a few megabytes at a time.
         """
         self._settings = settings
         self._fault_agent = FaultAgent(settings, transport)
@@ -147,7 +151,9 @@ class Router:
         storage = storage or ConfiguredStorage(settings)
         self._storage, self._random = storage, random
         unlock = unlock or unlock_with(settings, clock, random)
-        job_context = JobContext(self.catalog, self.executor, storage, clock, random, unlock)
+        own_clients = ClientActivity(clock, lambda: sum(self.requests.item_totals()))
+        share = TimeShare(clock, lambda: own_clients() or self.executor.nodes_have_clients(), JOBS_SHARE)
+        job_context = JobContext(self.catalog, self.executor, storage, clock, random, unlock, transport, share, scratch)
         self.jobs = JobRunner(settings.name, job_context, WORKERS if storage.has_buckets else {})
         admin = AdminClient(transport, settings.auto_admins)
         self.hot_keys = HotKeyReader(admin, self.executor)

@@ -14,6 +14,8 @@ from functools import partial
 from random import Random
 from typing import Any
 
+from trizone.cluster.blocks.scratch import Scratch
+from trizone.cluster.blocks.store_checks import VERIFY_METHOD
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.features import Feature
@@ -87,6 +89,7 @@ from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.upkeep.encrypting import Encrypting
+from trizone.storagenode.upkeep.load_checks import LoadChecks
 from trizone.storagenode.upkeep.scrub import METHOD as SUMS_METHOD
 from trizone.storagenode.upkeep.upkeep import NodeUpkeep
 
@@ -141,6 +144,7 @@ class StorageNode:
                 SNAPSHOT_METHOD: self.snapshots.source.serve,
                 SPLIT_METHOD: self.splits.participants.serve,
                 SUMS_METHOD: self.upkeep.scrub.serve,
+                VERIFY_METHOD: self.load_checks.serve,
             },
             streams={
                 REQUESTS_METHOD: self._endpoints.serve_requests,
@@ -277,6 +281,7 @@ class StorageNode:
             lambda: topology().enabled(Feature.CONTROL_LANE),
             self.witness,
         )
+        self.load.peers_have_clients = self.peers.vitals.peers_have_clients
         self.hand_overs = HandOvers(clock, self.peers, topology, self.timing)
         self.elections = ElectionTimers(clock, replicas, self.flusher, self.hand_overs, self.peers, self.timing)
         self.applier = Applier(self.space.is_ample)
@@ -316,8 +321,12 @@ class StorageNode:
         )
         self.snapshots = Snapshots(parts, is_busy, lambda: self.requests)
         self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, lambda: self.requests, self._seams.checkpoints)
-        self.feeds = Feeds(parts, self.calls, self.report_soon, is_busy, self._lacks_space)
-        self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)
+        self.load_checks = LoadChecks(parts, self.load.own_jobs)
+        seams = self._seams
+        scratch = Scratch(seams.disk, settings.data, parts.executor, seams.random, settings.disk_reserve_bytes)
+        self.feeds = Feeds(parts, self.calls, self.report_soon, self.load.own_jobs, scratch, self._lacks_space)
+        has_clients = self.load.cluster_has_clients
+        self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon, has_clients)
         self.encrypting = Encrypting(parts, self.snapshots, self.splits.copies)
         self._loops += [
             self.encrypting.run,
@@ -395,8 +404,10 @@ class StorageNode:
     def _build_serving(self, parts: NodeParts) -> None:
         settings, clock, tasks, space, replicas = self.settings, self.clock, self.tasks, self.space, self.replicas
         pressure = Pressure(parts)
-        self.monitor = ImpairmentMonitor(parts, pressure, self._seams.cpu_seconds, self.report_soon)
-        archive = ArchiveFeeds(parts, self.feeds.loop, lambda: self.requests)
+        self.monitor = ImpairmentMonitor(
+            parts, pressure, self._seams.cpu_seconds, self.report_soon, self.load.has_clients
+        )
+        archive = ArchiveFeeds(parts, self.feeds.loop, self.load.background, self.load.has_many_requests)
         executor = self._seams.search_executor or parts.executor
 
         def threads() -> int:

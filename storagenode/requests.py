@@ -38,6 +38,7 @@ _ID_TAG = varint(storage_pb2.Reply.ID_FIELD_NUMBER << 3)
 _NODE_MS = storage_pb2.Reply.NODE_MS_FIELD_NUMBER
 _ITEMS = storage_pb2.QueryReply.ITEMS_FIELD_NUMBER
 _WORKING = storage_pb2.ReplyBatch(working=True).SerializeToString()
+_HAS_CLIENTS = storage_pb2.ReplyBatch(has_clients=True).SerializeToString()
 
 _log = logging.getLogger(__name__)
 
@@ -99,6 +100,12 @@ class RouterConnection:
             self._finish_message()
             self.is_congested = len(self._full) >= UNSENT_BATCHES_MAX
         self._sender.wake()
+
+    def tell_of_clients(self) -> None:
+        """Have the next message say so if the cluster has clients, so that the caller's jobs yield too."""
+        if not self.is_closed and self._load.cluster_has_clients():
+            self._parts.append(_HAS_CLIENTS)
+            self._sender.wake()
 
     async def serve(self, handle: Callable[[storage_pb2.RequestBatch, int, RouterConnection], None]) -> None:
         """Hand every batch and its size in bytes to `handle` until the stream ends."""

@@ -43,6 +43,7 @@ from trizone.cluster.archive.history import PastItem, items_at
 from trizone.cluster.archive.manifest import Contents, Run, TableSnapshot, needs_snapshot
 from trizone.cluster.archive.records import DELETED_BACKUPS, ArchivedPeriod, Backup, BackupManifest
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
+from trizone.cluster.runtime.pace import JobSteps
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.keys import next_key
 
@@ -259,11 +260,13 @@ class BackupKeeper:
         """
         pages = reading.pages or items_at(self._folder, reading.contents, KeyRange(reading.position, ALL_KEYS.high))
         reading.pages, size = None, 0
+        steps = JobSteps(self._context.share)
         async for page in pages:
+            await steps.rest()
             reading.position, reading.items = next_key(page[-1].key), reading.items + len(page)
             if (size := size + sum(item.size for item in page)) >= manifests.RUN_BYTES:
                 reading.pages = pages
-                await self._context.pace(size // READ_SPEEDUP)
+                await self._context.pace_backup(size // READ_SPEEDUP)
                 return False
         return True
 

@@ -17,9 +17,9 @@ from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.pace import Pace
+from trizone.cluster.runtime.pace import Pace, TimeShare
 from trizone.cluster.runtime.random_source import RandomSource
-from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.settings import DEFAULT_ARCHIVE_BYTES_PER_SECOND, AutoAdminSettings
 from trizone.dynamo.table import TableKeys
 
 TABLES_AT_ONCE: Final = 8
@@ -29,6 +29,8 @@ UPLOADS_PER_SECOND = 36
 """Of a few changes, over all tables. Each costs a run, a manifest and their checks, however small it is."""
 UPLOAD_WAIT_MAX_S: Final = 12.0
 """Nodes keep a change for two uploads, and count it as a backlog after 30 s."""
+JOBS_SHARE: Final = 0.2
+"""The share of auto-admin's time that snapshots and backups get beside clients."""
 SHORT_GRACE_S = 60.0
 SHORT_OF_SPACE_S: Final = 600.0
 """How long the archive counts as short of space after it has refused an object."""
@@ -112,11 +114,17 @@ class ArchiverContext:
         self._yields = False
         self._upload_at = float("-inf")
         self._pace = Pace(settings.archive_bytes_per_second, clock, asyncio.sleep, lambda: False, lambda: self._yields)
+        self.share = TimeShare(clock, calls.nodes_have_clients, JOBS_SHARE)
 
     async def pace(self, size: int, *, busy: bool = False) -> None:
         """Wait after so many bytes of bulk work; longer if they came from a node that is `busy` with clients."""
         self._yields = busy
         await self._pace.take(size)
+
+    async def pace_backup(self, size: int, *, busy: bool = False) -> None:
+        """Wait as `pace` does, but not for the default limit unless the bytes came from a `busy` node."""
+        if busy or self.settings.archive_bytes_per_second != DEFAULT_ARCHIVE_BYTES_PER_SECOND:
+            await self.pace(size, busy=busy)
 
     def book_upload(self, lag_s: float) -> float:
         """The seconds until the turn of one small upload. A second's worth may go at once.

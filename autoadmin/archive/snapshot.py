@@ -18,14 +18,17 @@ from trizone.cluster.archive.encoding import RunBuilder, row_count
 from trizone.cluster.archive.manifest import Run, TableSnapshot, with_snapshot
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.key_range import ALL_KEYS
+from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import unavailable
 from trizone.dynamo.keys import next_key
 
-ROUNDS: Final = 3
-"""A large partition is verified this often, which bounds what a change of its leader costs."""
-VERIFY_STEP_BYTES: Final = 128 << 10
-"""One step of a verification counts as a read of this size."""
+ROUNDS_FACTOR: Final = 3
+ROUNDS_MAX: Final = 27
+"""A partition is verified once, after all its items. Each change of a leader loses the unverified ones, and multiplies
+the number of verifications by `ROUNDS_FACTOR`, so that the copy ends also where leaders keep changing."""
+VERIFY_STEP_BYTES: Final = 96 << 10
+"""One full step of a verification counts as a read of this size."""
 
 
 class _Unverified(NamedTuple):
@@ -45,7 +48,9 @@ class SnapshotCopy:
     def __init__(self, writer: TableWriter, context: ArchiverContext) -> None:
         self._writer = writer
         self._calls = context.calls
-        self._pace = context.pace
+        self._pace = context.pace_backup
+        self._share = context.share
+        self._rounds = 1
         self._first = writer.saved.through if writer.saved.is_current else writer.saved.origin
         self._position = ALL_KEYS.low
         self._unverified: _Unverified | None = None
@@ -60,29 +65,36 @@ class SnapshotCopy:
     async def step(self) -> None:
         """Upload the next run. Raises ApiError and ObjectStoreError."""
         builder, start, unverified, checked = RunBuilder(), self._position, self._unverified, 0
+        steps = JobSteps(self._share)
         while (start < ALL_KEYS.high or unverified) and max(builder.raw_size, checked) < manifests.RUN_BYTES:
             verifies = unverified is not None and unverified.is_due
             partition = self._partition_for(unverified.start if unverified else start)
             request = storage_pb2.ArchiveRead(verify=True) if verifies else storage_pb2.ArchiveRead(items_from=start)
             reply = await read_partition(self._calls, partition, request)
+            steps.begin()
             found = reply.archive
             unverified = unverified or _Unverified(partition.id, found.epoch, start)
             if (unverified.partition, unverified.epoch) != (partition.id, found.epoch):
                 self._go_back_to(unverified.start)
+                self._rounds = min(self._rounds * ROUNDS_FACTOR, ROUNDS_MAX)
                 return
             if found.verifying:
-                checked += VERIFY_STEP_BYTES
-                await self._pace(VERIFY_STEP_BYTES, busy=found.busy)
+                cost = self._share.step_size(VERIFY_STEP_BYTES)
+                checked += cost
+                await self._pace(cost, busy=found.busy)
+                steps.begin()
             elif verifies:
                 unverified = None
             else:
                 if found.last_key:
                     builder.add(found.rows, start, found.last_key)
+                    await steps.rest()
                     await self._pace(len(found.rows), busy=found.busy)
+                    steps.begin()
                 start = next_key(found.last_key) if found.more else partition.high
                 size, items = unverified.size + len(found.rows), unverified.items + row_count(found.rows)
                 # Rounds go by items, because the rows of small items have many times the partition's size.
-                is_due = not found.more or (size >= manifests.RUN_BYTES and items >= reply.items / ROUNDS)
+                is_due = not found.more or (size >= manifests.RUN_BYTES and items > reply.items / self._rounds)
                 unverified = unverified._replace(size=size, items=items, is_due=is_due)
         if builder.raw_size:
             self.runs.append(await self._writer.put_run(builder))

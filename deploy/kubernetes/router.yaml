@@ -97,7 +97,10 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: cluster, mountPath: /cluster, readOnly: true }
+            # Imports sort their rows here.
+            - { name: scratch, mountPath: /tmp }
       volumes:
+        - { name: scratch, emptyDir: {} }
         - name: cluster
           secret: { secretName: trizone-cluster, defaultMode: 0440 }
 ---

@@ -8,6 +8,7 @@ later run, on any router, resumes there. Progress is reported in thousandths of 
 from __future__ import annotations
 
 import asyncio
+from contextlib import aclosing
 from typing import Final
 
 from msgspec.structs import replace
@@ -21,7 +22,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.fan_out import fan_out
-from trizone.cluster.runtime.tasks import read_ahead
+from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.definition.field_rules import Scope, defaults_in, values_in
@@ -30,7 +31,7 @@ from trizone.dynamo.regions import insights_by_id
 from trizone.dynamo.table import Table
 from trizone.router.backups.sources import folder_of
 from trizone.router.jobs.bulk_writes import BulkWrite, write_all
-from trizone.router.jobs.new_table import create_table, open_table
+from trizone.router.jobs.new_table import begin_round, create_table, loads_blocks, open_table, verify_table
 from trizone.router.jobs.run import JobContext, JobFailedError, JobRun
 from trizone.router.jobs.table_scan import fraction_at
 
@@ -73,11 +74,12 @@ async def _fill(run: JobRun, table: Table, source: ArchivedPeriod) -> None:
         written = await _write_items(run, table, folder, source)
     except CorruptItem as error:
         raise JobFailedError(ArchiveDamagedError.code, f"An archived item is damaged: {error}") from None
-    await _check_count(run.context, table, written if archived_count is None else archived_count)
+    size = await _check_count(run.context, table, written if archived_count is None else archived_count)
+    await verify_table(run, size)
 
 
 async def _write_items(run: JobRun, table: Table, folder: TableFolder, source: ArchivedPeriod) -> int | None:
-    """Write the items from the checkpoint on, and advance the checkpoint after each page.
+    """Write the items from the checkpoint on, and advance the checkpoint as they are stored.
 
     Return how many items all runs of the job have written, or None if a router of release 288832b, which does not count
     them, has written some.
@@ -85,32 +87,44 @@ async def _write_items(run: JobRun, table: Table, folder: TableFolder, source: A
     restore, keys = run.job.details(Restore), KeyRange(run.checkpoint or ALL_KEYS.low, ALL_KEYS.high)
     counted_up_to, written = restore.written
     is_counted = counted_up_to == run.checkpoint
-    async with read_ahead(items_of(folder, source, keys)) as pages:
-        async for page in pages:
-            rejected = await write_all(run.context, table, [BulkWrite(key, body, size) for key, size, body in page])
-            if rejected:
-                raise next(iter(rejected.values()))
-            checkpoint, written = next_key(page[-1].key), written + len(page)
-            if is_counted:
-                run.job = run.job.with_details(replace(restore, written=(checkpoint, written)))
-            run.advance(round(1000 * fraction_at(page[-1].key)), 1000, checkpoint)
+
+    def advance(last_key: bytes, count: int) -> None:
+        nonlocal written
+        checkpoint, written = next_key(last_key), written + count
+        if is_counted:
+            run.job = run.job.with_details(replace(restore, written=(checkpoint, written)))
+        run.advance(round(1000 * fraction_at(last_key)), 1000, checkpoint)
+
+    async with aclosing(items_of(folder, source, keys)) as pages:
+        if loads_blocks(run):
+            loader = await begin_round(run)
+            await loader.load(pages, JobSteps(run.context.share), advance)
+        else:
+            async for page in pages:
+                writes = [BulkWrite(key, body, size) for key, size, body in page]
+                if rejected := await write_all(run.context, table, writes):
+                    raise next(iter(rejected.values()))
+                advance(page[-1].key, len(page))
     return written if is_counted else None
 
 
-async def _check_count(context: JobContext, table: Table, expected: int | None) -> None:
-    """Raise JobFailedError unless the partitions' leaders hold exactly `expected` items.
+async def _check_count(context: JobContext, table: Table, expected: int | None) -> int:
+    """Raise JobFailedError unless the partitions' leaders hold exactly `expected` items, and return their bytes.
 
     The check is skipped if that number is unknown, or if the cluster may have older nodes, which cannot report it.
     """
 
-    async def count(partition: Partition) -> int:
+    async def count(partition: Partition) -> storage_pb2.StatisticsReply:
         request = storage_pb2.Statistics(current=True)
-        return (await context.executor.call(Call.to(partition, table, request))).statistics.items
+        return (await context.executor.call(Call.to(partition, table, request))).statistics
 
-    if expected is None or not context.catalog.topology.enabled(Feature.ARCHIVE_HISTORIES):
-        return
-    if (found := sum(await fan_out(context.executor, table.id, count))) != expected:
+    if not context.catalog.topology.enabled(Feature.ARCHIVE_HISTORIES):
+        return 0
+    counts = await fan_out(context.executor, table.id, count)
+    found = sum(each.items for each in counts)
+    if expected is not None and found != expected:
         raise JobFailedError(ArchiveDamagedError.code, f"The restored table has {found} items instead of {expected}")
+    return sum(each.size for each in counts)
 
 
 async def _await_indexes(context: JobContext, table: Table) -> None:

@@ -10,6 +10,7 @@ from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.history import NetChange, changes_in, items_of
 from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
+from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.condition import holds
@@ -34,6 +35,7 @@ class ArchivedRecords:
     def __init__(self, context: JobContext, source: ArchivedPeriod, selection: storage_pb2.Query) -> None:
         self._folder = folder_of(context, source)
         self._source = source
+        self._share = context.share
         self._selection = selection
         self._filter = tree.decode_condition(selection.filter) if selection.filter else None
         self._paths = tree.decode_projection(selection.projection) if selection.projection else None
@@ -41,13 +43,17 @@ class ArchivedRecords:
 
     async def items(self, position: bytes) -> AsyncIterator[RecordPage]:
         """The items at the end of the period."""
+        steps = JobSteps(self._share)
         async for page in items_of(self._folder, self._source, self._keys(position)):
+            await steps.rest()
             records = [self._projected(item.body) for item in page if self._passes(item.body)]
             yield RecordPage(records, sum(item.size for item in page), next_key(key := page[-1].key), fraction_at(key))
 
     async def changes(self, key_names: Sequence[str], view: str, position: bytes) -> AsyncIterator[RecordPage]:
         """The period's net changes. The filter sees an item's last image."""
+        steps = JobSteps(self._share)
         async for page in changes_in(self._folder, self._source.period, self._keys(position)):
+            await steps.rest()
             records = [self._change(each, key_names, view) for each in page if self._passes(each.new or each.old)]
             yield RecordPage(records, sum(each.size for each in page), next_key(key := page[-1].key), fraction_at(key))
 

@@ -13,6 +13,7 @@ from trizone.cluster.failures import error_of
 from trizone.cluster.ids import random_id
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import next_key
 from trizone.formats.export_lines import Records
@@ -39,11 +40,12 @@ async def scan_table(
 ) -> AsyncIterator[RecordPage]:
     """The items from `position` on, read consistently. `selection` may have a key range, a filter and a projection."""
     start, end = position or selection.start or ALL_KEYS.low, selection.end or ALL_KEYS.high
-    scan = random_id(context.random)
+    scan, steps = random_id(context.random), JobSteps(context.share)
     while start < end:
         context.table(table_id)  # raises if it was deleted
         partition = context.executor.topology.partition_for(table_id, start)
-        query = storage_pb2.Query(consistent=True, unmetered=True, limit=PAGE_ROWS, max_bytes=PAGE_BYTES, scan=scan)
+        query = storage_pb2.Query(consistent=True, unmetered=True, scan=scan)
+        query.limit, query.max_bytes = context.share.step_size(PAGE_ROWS), context.share.step_size(PAGE_BYTES)
         query.MergeFrom(selection)
         query.start, query.end = start, min(end, partition.high)
         try:
@@ -54,9 +56,11 @@ async def scan_table(
         except StalePlanError:
             await asyncio.sleep(PAUSE_S)
             continue
+        steps.begin()
         start = next_key(page.last_key) if page.last_key else query.end
         items = list(map(bytes, _items.decode(b"[%b]" % page.items)))
         yield RecordPage(items, page.size, start, fraction_at(start))
+        await steps.rest()
 
 
 async def _read(context: JobContext, partition: Partition, query: storage_pb2.Query) -> storage_pb2.QueryReply:

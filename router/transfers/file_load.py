@@ -1,5 +1,7 @@
 """Loads the objects under a prefix into a table, in the order of their keys and rows.
 
+An import sorts its rows in *rounds*, and loads each round as blocks. A bulk put writes them as clients do.
+
 Batches and operation ids depend only on the files. A worker that resumes at a checkpoint therefore repeats the same
 writes with the same ids, and partitions skip those that they remember.
 """
@@ -16,10 +18,12 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from trizone.cluster.blocks.sorter import Sorter
 from trizone.cluster.objects.store import ObjectInfo, ObjectStore
+from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.runtime.tasks import read_ahead
 from trizone.dynamo.capacity import write_units
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.indexes import projection_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import load
@@ -27,6 +31,7 @@ from trizone.formats.reader import missing_library
 from trizone.formats.rows import FileRow, ReadOptions
 from trizone.formats.streams import COMPRESSED_SUFFIXES
 from trizone.router.jobs.bulk_writes import BulkWrite, nth_operation_id, put_of, write_all
+from trizone.router.jobs.new_table import begin_round, loads_blocks
 from trizone.router.jobs.run import JobFailedError, JobRun
 from trizone.router.transfers.object_rows import ObjectRows
 from trizone.router.transfers.transfer import Transfer, TransferCounts
@@ -35,7 +40,11 @@ OBJECTS_MAX: Final = 50_000
 """DynamoDB's quota."""
 BATCH_ROWS = 600
 BATCH_BYTES: Final = 768 << 10
-LARGE_ITEM_BYTES: Final = 4 << 10
+STEP_ROWS, STEP_BYTES = 96, 96 << 10
+"""So much is parsed and checked in one step."""
+FIRST_ROUND_S = 0.2
+"""Later rounds read for as long as all before them, if the sorter allows. So an interruption loses about half of
+the work at most, and a round's rows are dense among those that the stores have."""
 MESSAGE_LENGTH_MAX: Final = 1_000
 
 
@@ -83,6 +92,14 @@ class _Batch:
         return len(write.item)
 
 
+class _Round(NamedTuple):
+    """Sorted rows, and the checkpoint and the counts that hold once they are stored."""
+
+    sorter: Sorter
+    position: LoadPosition
+    counts: TransferCounts
+
+
 def _with_vector_bytes(counts: TransferCounts, table: Table, written: Sequence[BulkWrite]) -> TransferCounts:
     """Only a bulk put reports them, so an import does not work them out."""
     if table.loading or not table.vector_indexes:
@@ -127,15 +144,63 @@ class FileLoad:
         """Write all rows after the checkpoint, and keep the counts in the job's details."""
         if advice := missing_library(self.options.format):  # another router may have started the job
             raise JobFailedError("InternalServerError", advice)
-        run, transfer = self.run, self.run.job.details(Transfer)
         total = sum(each.size for each in self.objects)
-        counts, due = replace(transfer.counts, total=total), run.context.clock.boottime()
-        async with read_ahead(self._batches(transfer.arn, position_of(run))) as batches:
+        counts = replace(self.run.job.details(Transfer).counts, total=total)
+        if loads_blocks(self.run):
+            await self._load_blocks(counts)
+        else:
+            await self._load_writes(counts)
+
+    async def _load_blocks(self, counts: TransferCounts) -> None:
+        """Store one round while the next is read."""
+        steps = JobSteps(self.run.context.share)
+        sorters: list[Sorter] = []
+        try:
+            async with read_ahead(self._rounds(counts, sorters)) as rounds:
+                async for sorter, position, counts in rounds:
+                    loader = await begin_round(self.run)
+                    steps.begin()
+                    await loader.load(sorter.pages(steps), steps)
+                    self._advance(position, counts)
+                    await sorter.discard()
+                    sorters.remove(sorter)
+        except OSError as error:
+            raise unavailable(f"The rows cannot be sorted: {error.strerror}") from error
+        finally:
+            for sorter in sorters:
+                sorter.close()
+
+    async def _rounds(self, counts: TransferCounts, sorters: list[Sorter]) -> AsyncIterator[_Round]:
+        """Read, check and sort the rows after the checkpoint. Each new sorter is added to `sorters`."""
+        context, steps = self.run.context, JobSteps(self.run.context.share)
+        sorter, began = None, context.clock.boottime()
+        ends_at = began + FIRST_ROUND_S
+        async for batch, position, read in self._batches(steps):
+            if sorter is None:
+                sorter = Sorter(context.scratch, encrypted=batch.table.encryption is not None)
+                sorters.append(sorter)
+            await sorter.add([(write.key, write.size, write.item) for write in batch.writes], steps)
+            counts = replace(await self._count(batch, {}, counts), read=read)
+            if position.finished or sorter.is_full or context.clock.boottime() >= ends_at:
+                yield _Round(sorter, position, counts)
+                sorter, ends_at = None, 2 * context.clock.boottime() - began
+                steps.begin()
+
+    async def _load_writes(self, counts: TransferCounts) -> None:
+        """Write one batch while the next is read."""
+        context = self.run.context
+        due, steps = context.clock.boottime(), JobSteps(context.share)
+        async with read_ahead(self._batches(steps)) as batches:
             async for batch, position, read in batches:
                 due = await self._pace(batch, due)
-                counts = replace(await self._write(batch, counts), read=read)
-                run.job = run.job.with_details(replace(transfer, counts=counts))
-                run.advance(read, total, msgspec.json.encode(position))
+                rejected = await write_all(context, batch.table, batch.writes)
+                counts = replace(await self._count(batch, rejected, counts), read=read)
+                self._advance(position, counts)
+
+    def _advance(self, position: LoadPosition, counts: TransferCounts) -> None:
+        run = self.run
+        run.job = run.job.with_details(replace(run.job.details(Transfer), counts=counts))
+        run.advance(counts.read, counts.total or 0, msgspec.json.encode(position))
 
     async def _pace(self, batch: _Batch, due: float) -> float:
         """Wait until the rate limit allows the batch. Returns that time."""
@@ -146,8 +211,8 @@ class FileLoad:
         await asyncio.sleep(due - now)
         return due
 
-    async def _write(self, batch: _Batch, counts: TransferCounts) -> TransferCounts:
-        rejected = await write_all(self.run.context, batch.table, batch.writes)
+    async def _count(self, batch: _Batch, rejected: dict[bytes, ApiError], counts: TransferCounts) -> TransferCounts:
+        """Report the batch's bad rows, and return the counts after it."""
         pairs = zip(batch.writes, batch.origins, strict=True)
         bad = batch.bad + [BadRow(*at, rejected[write.key].message) for write, at in pairs if write.key in rejected]
         if bad:
@@ -157,19 +222,25 @@ class FileLoad:
         size = counts.size + sum(write.size for write in written)
         return replace(counts, items=counts.items + batch.rows, errors=counts.errors + len(bad), size=size)
 
-    async def _batches(self, arn: str, start: LoadPosition) -> AsyncIterator[tuple[_Batch, LoadPosition, int]]:
-        """Each batch, the position after it, and the bytes read so far."""
+    async def _batches(self, steps: JobSteps) -> AsyncIterator[tuple[_Batch, LoadPosition, int]]:
+        """Yield each batch after the checkpoint, the position after it, and the bytes read so far."""
+        arn, start = self.run.job.details(Transfer).arn, position_of(self.run)
         table = self.run.context.table(self.run.job.table)
         batch, read = _Batch(table), sum(each.size for each in self.objects if each.key < start.key)
+        step_rows = step_bytes = 0  # what is left of the step
         for info in (each for each in self.objects if each.key >= start.key):
-            source = ObjectRows(self.store, info)
+            source = ObjectRows(self.store, info, steps)
             first_id = int.from_bytes(blake2b(msgspec.json.encode([arn, info]), digest_size=8).digest())
             skip = start.rows if (info.key, info.etag) == (start.key, start.etag) else 0
             async for index, row in source.rows(self.options, skip):
-                if not 0 < batch.add(info.key, index, row, first_id) < LARGE_ITEM_BYTES:
-                    await asyncio.sleep(0)
+                step_bytes -= batch.add(info.key, index, row, first_id) or STEP_BYTES  # a bad row may be large
+                step_rows -= 1
+                if step_rows <= 0 or step_bytes <= 0:
+                    await steps.rest()
+                    step_rows, step_bytes = steps.share.step_size(STEP_ROWS), steps.share.step_size(STEP_BYTES)
                 if batch.rows >= BATCH_ROWS or batch.length >= BATCH_BYTES:
                     yield batch, LoadPosition(info.key, info.etag, index + 1), read + source.consumed
                     batch = _Batch(table)
+                    steps.begin()
             read += info.size
         yield batch, LoadPosition(finished=True), read

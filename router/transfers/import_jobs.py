@@ -9,7 +9,7 @@ from urllib.parse import quote
 from trizone.cluster.archive.records import OWN, ROOTS
 from trizone.formats.manifests import under
 from trizone.formats.rows import ReadOptions
-from trizone.router.jobs.new_table import create_table, open_table
+from trizone.router.jobs.new_table import create_table, open_table, verify_table
 from trizone.router.jobs.run import JobFailedError, JobRun, TableDeletedError
 from trizone.router.transfers.buckets import output_bucket
 from trizone.router.transfers.error_logs import ErrorLog, ImportLog
@@ -35,6 +35,7 @@ async def run_import(run: JobRun) -> None:
             run.context.table(run.job.table)
     except TableDeletedError:
         raise TableDeletedError(cancelled=True) from None
+    await verify_table(run, run.job.details(Transfer).counts.size)
     await open_table(run)
     if run.job.details(Transfer).counts.errors:
         raise JobFailedError("ItemValidationError", BAD_ROWS)

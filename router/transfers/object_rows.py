@@ -5,13 +5,13 @@ The parsers pull from a blocking file. The download stays further ahead than a r
 
 from __future__ import annotations
 
-import asyncio
 import io
 from collections import deque
 from collections.abc import AsyncIterator
 from typing import IO, Any, Final, cast
 
 from trizone.cluster.objects.store import ObjectInfo, ObjectStore, StoreUnavailableError
+from trizone.cluster.runtime.pace import JobSteps
 from trizone.formats.reader import read_rows
 from trizone.formats.rows import (
     RECORD_BYTES_MAX,
@@ -26,14 +26,13 @@ from trizone.formats.streams import checking_steps
 
 RANGE_BYTES: Final = 4 << 20
 AHEAD_BYTES: Final = 2 * RECORD_BYTES_MAX
-SLICE_ROWS: Final = 32
-"""How many rows are parsed before other requests get their turn."""
 
 
 class ObjectRows(io.RawIOBase):
     """One object. `consumed` counts the bytes that the parser has taken."""
 
-    def __init__(self, store: ObjectStore, info: ObjectInfo) -> None:
+    def __init__(self, store: ObjectStore, info: ObjectInfo, steps: JobSteps) -> None:
+        self._steps = steps
         self._store = store
         self._info = info
         self._ranges: deque[io.BytesIO] = deque()
@@ -52,15 +51,15 @@ class ObjectRows(io.RawIOBase):
                 return
         await self._fetch()
         index = 0
-        for step, row in enumerate(read_rows(cast("IO[bytes]", self), options), 1):
+        for row in read_rows(cast("IO[bytes]", self), options):
             if row is not None:
                 if index >= skip:
                     yield index, row
                 index += 1
             if self._is_short():
                 await self._fetch()
-            elif row is None or index <= skip or step % SLICE_ROWS == 0:  # the caller pauses only for rows that it gets
-                await asyncio.sleep(0)
+            elif row is None or index <= skip:  # the caller rests only after rows that it gets
+                await self._steps.rest()
 
     def readinto(self, buffer: Any) -> int:
         """Give the parser downloaded bytes. Raises FileError if it runs out of them."""
@@ -82,8 +81,8 @@ class ObjectRows(io.RawIOBase):
         await self._fetch()
         first, fetched = [each.getvalue() for each in self._ranges], self._fetched
         for _ in checking_steps(cast("IO[bytes]", self), compression):
+            await self._steps.rest()
             await self._fetch()
-            await asyncio.sleep(0)
         self._ranges, self._fetched, self.consumed = deque(map(io.BytesIO, first)), fetched, 0
 
     def _is_short(self) -> bool:
@@ -97,3 +96,4 @@ class ObjectRows(io.RawIOBase):
                 raise StoreUnavailableError(f"The object {self._info.key} changed while it was read")
             self._ranges.append(io.BytesIO(data))
             self._fetched = end
+            self._steps.begin()

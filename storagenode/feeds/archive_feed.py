@@ -12,7 +12,7 @@ from contextlib import closing
 from typing import Final
 
 from trizone.cluster.archive.periods import FOREVER
-from trizone.cluster.runtime.pace import LoadDetector
+from trizone.cluster.runtime.pace import TimeShare
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
@@ -24,7 +24,7 @@ from trizone.storagenode.state.changes.readers import ARCHIVE, ARCHIVE_READER, R
 from trizone.storagenode.state.changes.slices import has_change
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
 from trizone.storagenode.upkeep.unsafe_recovery import AHEAD
 
 STALLED_S: Final = 30.0
@@ -32,29 +32,26 @@ STALLED_S: Final = 30.0
 MEASURED_ROWS: Final = 1_000
 MEASURED_BYTES: Final = 1 << 20
 CHECKPOINT_S: Final = 1.0
-BUSY_REQUESTS: Final = 500
-"""From this many requests of clients a second on, snapshots slow down."""
 
 _log = logging.getLogger(__name__)
 
 
 class ArchiveFeeds:
-    """Serves the archiver on one node. `requests` counts all requests that the node has received."""
+    """Serves the archiver on one node. Its rate limit is lower while the node `is_busy`."""
 
-    def __init__(self, parts: NodeParts, loop: ReaderLoop, requests: Callable[[], int]) -> None:
+    def __init__(self, parts: NodeParts, loop: ReaderLoop, share: TimeShare, is_busy: Callable[[], bool]) -> None:
         self.loop = loop
         self.clock = parts.clock
         self.backlogs: dict[Feed, int] = {}
         self._settings = parts.settings
         self._space = parts.space
         self._short_nodes = parts.peers.short_nodes
-        self._requests = 0
-        self._is_busy = LoadDetector(parts.clock, lambda: requests() - self._requests, BUSY_REQUESTS)
+        self._share = share
+        self._is_busy = is_busy
         loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, responder: Responder) -> None:
         """Answer under the lease, so that the reply covers every acknowledged write. Raises CorruptItem."""
-        self._requests += 1
         feed = self.loop.feed(hosted, ARCHIVE_READER) if hosted.may_read() else None
         if not isinstance(feed, ArchiveFeed):
             responder.refuse(hosted.not_serving())
@@ -66,7 +63,8 @@ class ArchiveFeeds:
             hosted.unverified_copies.add(feed)
         elif request.verify:
             feed.verification = feed.verification or Verification(hosted.store)
-            rows = storage_pb2.ArchiveRows(verifying=not feed.verification.step(), busy=self._is_busy())
+            has_passed = feed.verification.step(self._share.step_size(STEP_ROWS))
+            rows = storage_pb2.ArchiveRows(verifying=not has_passed, busy=self._is_busy())
             if not rows.verifying:
                 feed.verification = None
                 hosted.unverified_copies.discard(feed)

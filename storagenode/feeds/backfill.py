@@ -33,8 +33,11 @@ class Backfill:
         """Whether `step` has more to do without any event."""
         return self._verification is not None
 
-    def step(self, fill: Fill) -> bytes | None:
-        """The next TOUCH entry, if one is due. The previous one is applied. Raises CorruptItem, StoreBroken."""
+    def step(self, fill: Fill, verified_rows: int) -> bytes | None:
+        """Return the next TOUCH entry if one is due, or verify so many rows. Raises CorruptItem, StoreBroken.
+
+        The previous entry must be applied.
+        """
         if self._round_end is None:
             if (entry := self._feed.fill_step(fill._replace(through=self.through))) is None:
                 return None
@@ -45,14 +48,14 @@ class Backfill:
                 self._round_end = touch
             if touch.keys:
                 return encode_touch(touch.index, touch.keys, fill.through, done=False)
-        return self._end_round(fill)
+        return self._end_round(fill, verified_rows)
 
-    def _end_round(self, fill: Fill) -> bytes | None:
+    def _end_round(self, fill: Fill, verified_rows: int) -> bytes | None:
         """Entries name only keys, so the store is read until the destination has confirmed them."""
         if self._round_end is None or self._feed.confirmed < fill.position:
             return None
         self._verification = self._verification or Verification(self._feed.hosted.store)
-        if not self._verification.step():
+        if not self._verification.step(verified_rows):
             return None
         self._feed.hosted.unverified_copies.discard(self)
         last, self._round_end, self._verification, self._items = self._round_end, None, None, 0

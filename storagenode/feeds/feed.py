@@ -41,6 +41,10 @@ class Feed:
     def take(self, changes: ChangeSlice) -> None:
         """Accept the slice that follows the position from `wants`."""
 
+    def fills_itself(self) -> bool:
+        """Return whether the feed runs its unfinished backfill itself for now, so that `fill_step` must wait."""
+        return False
+
     def fill_step(self, _fill: Fill, /) -> bytes | None:
         """The next TOUCH entry of an unfinished backfill; None while the destination is busy."""
         return None

@@ -6,7 +6,10 @@ import asyncio
 from collections.abc import Callable
 from functools import partial
 
+from trizone.cluster.blocks.scratch import Scratch
 from trizone.cluster.requests.executor import Executor
+from trizone.cluster.runtime.pace import TimeShare
+from trizone.storagenode.feeds.block_fill import BlockFills
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
@@ -26,12 +29,13 @@ class Feeds:
         parts: NodeParts,
         requests: Executor,
         report: Callable[[], None],
-        is_busy: Callable[[], bool],
+        share: TimeShare,
+        scratch: Scratch,
         is_low_on_space: Callable[[HostedReplica], bool],
     ) -> None:
         settings, clock, replicas = parts.settings, parts.clock, parts.replicas.__iter__
-        self.loop = ReaderLoop(clock, replicas, requests, report, is_busy)
-        self.indexes = Propagation(self.loop, clock, requests)
+        self.loop = ReaderLoop(clock, replicas, requests, report, share)
+        self.indexes = Propagation(self.loop, clock, requests, BlockFills(requests, parts.tasks, share, scratch))
         self.regions = Regions(self.loop, clock, settings.region_retention, parts.topology)
         trimming = partial(open_trimming, clock, is_low_on_space)
         self.loop.register(STREAM, Consumer(trimming, retention=settings.stream_retention))

@@ -2,7 +2,8 @@
 
 A global index is stored as a table of its own. `reader_loop` reads a partition's change rows (each an item before and
 after a write) and hands them to one `IndexSender` per index, which sends the resulting rows to the index's partitions.
-A new index is backfilled by *touches*: log entries that name existing items, to be sent like changes.
+A new index is backfilled by *touches*: log entries that name existing items, to be sent like changes. A large partition
+sends sorted blocks instead (`block_fill`).
 
 `index_feed` decides the order and explains why a leader change loses and duplicates nothing. Changes that arrive during
 a request are batched into the next one.
@@ -23,7 +24,9 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.change import Touch
 from trizone.dynamo.codec import verify
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.indexes import projection_of
 from trizone.dynamo.keys import next_key
+from trizone.storagenode.feeds.block_fill import BlockFill, BlockFills
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.index_feed import FedBatch, Images, IndexFeed, images_of
 from trizone.storagenode.feeds.index_waits import IndexWaits
@@ -78,6 +81,7 @@ class IndexSender(Feed):
         loop: ReaderLoop,
         requests: RequestExecutor,
         images: _SharedImages,
+        block_fills: BlockFills | None,
         hosted: HostedReplica,
         reader: Reader,
     ) -> None:
@@ -95,6 +99,9 @@ class IndexSender(Feed):
         self._waits = IndexWaits()
         self._began_at = hosted.partition.applied.position  # the log position at which this sender took over
         self.is_deferred = hosted.is_lazy and index.status == "ACTIVE"
+        self.blocks: BlockFill | None = None
+        if block_fills is not None and reader.fill is not None and not reader.fill.done:
+            self.blocks = BlockFill(block_fills, self, projection_of(schema, index), partial(loop.wake, hosted))
 
     @property
     def confirmed(self) -> int:
@@ -104,6 +111,8 @@ class IndexSender(Feed):
     def wants(self) -> int | None:
         """Return the position after which to read, or None if the queue is full or the index has no partitions."""
         if self.is_deferred and self.hosted.is_lazy and self.hosted.store.space().live <= DEFERRED_BYTES_MAX:
+            return None
+        if self.blocks is not None and self.blocks.holds_changes:
             return None
         if self._queue.is_full or not self._requests.topology.partitions_of(self.index_table):
             return None
@@ -122,6 +131,16 @@ class IndexSender(Feed):
             else:
                 self._queue.change(row, position, self._route)
         self._queue.read_to = changes.through
+
+    def fills_itself(self) -> bool:
+        """Return whether blocks are being sent instead of touches."""
+        return self.blocks is not None and self.blocks.takes_over()
+
+    def close(self) -> None:
+        """Stop sending blocks."""
+        if self.blocks is not None:
+            self.blocks.close()
+            self.blocks = None  # it refers to this feed
 
     def fill_step(self, fill: Fill) -> bytes | None:
         """Return the next backfill entry, or None until the previous one is read and the queue is short."""
@@ -204,11 +223,12 @@ class IndexSender(Feed):
 class Propagation:
     """Registers the senders of global indexes with the reader loop, and answers the node's questions about them."""
 
-    def __init__(self, loop: ReaderLoop, clock: Clock, requests: RequestExecutor) -> None:
+    def __init__(
+        self, loop: ReaderLoop, clock: Clock, requests: RequestExecutor, block_fills: BlockFills | None = None
+    ) -> None:
         self._loop = loop
         self._clock = clock
-        self.sent = loop.sent  # backfill progress, for the reports to auto-admin
-        sender = partial(IndexSender, loop, requests, _SharedImages())
+        sender = partial(IndexSender, loop, requests, _SharedImages(), block_fills)
         loop.register(INDEX, Consumer(sender, checkpoint_items=CHECKPOINT_ITEMS))
 
     def await_index(self, hosted: HostedReplica, wait: storage_pb2.IndexWait, responder: Responder) -> None:
@@ -220,6 +240,14 @@ class Propagation:
             responder.refuse(hosted.not_serving())
         else:  # the index was deleted
             responder.statistics(storage_pb2.StatisticsReply())
+
+    def sent(self, hosted: HostedReplica) -> dict[bytes, bytes]:
+        """Return the last key that each backfill of this term has sent, by reader name, for reports to auto-admin."""
+        sent = self._loop.sent(hosted)
+        for feed in self._loop.feeds(hosted):
+            if isinstance(feed, IndexSender) and feed.blocks is not None and feed.blocks.through:
+                sent.setdefault(feed.reader.name, feed.blocks.through)
+        return sent
 
     def filled(self, hosted: HostedReplica) -> frozenset[int]:
         """Return the table ids of the indexes whose backfill from this partition is complete; none on a follower."""

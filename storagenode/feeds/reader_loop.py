@@ -24,14 +24,16 @@ from typing import Final
 
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
+from trizone.cluster.runtime.pace import TimeShare
 from trizone.storagenode.feeds.backfill import Backfill
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.state.changes.readers import NO_READERS, ChangeReaders
+from trizone.storagenode.state.changes.readers import NO_READERS, ChangeReaders, Fill
 from trizone.storagenode.state.changes.slices import has_change, read_changes
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage.errors import DAMAGE
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS
 
 TICK_INTERVAL_S: Final = 5.0
 """How often every partition's progress is checkpointed, however little there is."""
@@ -39,8 +41,8 @@ TURN_MAX_S, TURN_PARTITIONS = 0.002, 16
 """A turn advances partitions up to these limits without yielding, so their requests share a message and a flush."""
 RETRY_INTERVAL_S: Final = 0.1
 """Delay before retrying a failed request or rereading damaged rows."""
-BUSY_FILL_INTERVAL_S: Final = 0.05
-"""The least time between two backfill steps of a busy node, over all its partitions."""
+TOUCH_COST: Final = 20
+"""Reading, sending and applying the items of a backfill entry takes about this many times as long as listing them."""
 CHECKS_PER_RETENTION: Final = 10
 EXPIRY_INTERVAL_MAX_S: Final = 60.0
 """Old changes are expired `CHECKS_PER_RETENTION` times in the shortest retention, and at least this often."""
@@ -58,6 +60,8 @@ class _OpenReader:
     fill_entry: int = 0
     """The position of the last backfill entry proposed."""
     backfill: Backfill | None = None
+    resting: asyncio.TimerHandle | None = None
+    """Set while the backfill yields to clients."""
     filled: bool = False
     """Whether the loop has noticed `feed.filled`, so that it reports the end of the backfill only once."""
     parent: ParentWait | None = None
@@ -79,7 +83,7 @@ class _LedPartition:
 class ReaderLoop:
     """Schedules and runs the feeds of all partitions that a node leads.
 
-    `report` asks for an early report to auto-admin, when a backfill ends. Backfills slow down while `is_busy`.
+    `report` asks for an early report to auto-admin, when a backfill ends. Backfills keep to their `share` of time.
     """
 
     def __init__(
@@ -88,10 +92,9 @@ class ReaderLoop:
         replicas: Callable[[], Iterable[HostedReplica]],
         requests: Executor,
         report: Callable[[], None],
-        is_busy: Callable[[], bool],
+        share: TimeShare,
     ) -> None:
-        self._is_busy = is_busy
-        self._last_fill_step_at = -inf
+        self._share = share
         self._clock = clock
         self._replicas = replicas
         self._requests = requests
@@ -296,15 +299,30 @@ class ReaderLoop:
             if hosted.wanted_schema is None or hosted.wanted_schema.schema_version > 1 or hosted.wanted_schema.replicas:
                 self._report()
         elif not fill.done and reader.fill_entry <= hosted.partition.applied.position:
-            now = self._clock.boottime()
-            reader.backfill = backfill = reader.backfill or Backfill(reader.feed, fill)
-            if now - self._last_fill_step_at < BUSY_FILL_INTERVAL_S and self._is_busy():
-                self.wake_later(hosted)
-            elif (entry := backfill.step(fill)) is not None:
-                self._last_fill_step_at, reader.fill_entry = now, hosted.propose(entry)
-            elif backfill.is_verifying:  # it checks the store for damage in steps, and no event triggers the next
-                self._last_fill_step_at = now
-                self.wake(hosted)
+            self._step_backfill(hosted, reader, fill)
+
+    def _step_backfill(self, hosted: HostedReplica, reader: _OpenReader, fill: Fill) -> None:
+        """Take the backfill's next step once it has rested."""
+        if reader.resting is not None or reader.feed.fills_itself():
+            return
+        began = self._clock.boottime()
+        reader.backfill = backfill = reader.backfill or Backfill(reader.feed, fill)
+        entry = backfill.step(fill, self._share.step_size(STEP_ROWS))
+        if entry is None and not backfill.is_verifying:
+            return  # a reply will wake the partition
+        cost_s = self._clock.boottime() - began
+        if entry is not None:
+            reader.fill_entry = hosted.propose(entry)
+            cost_s *= TOUCH_COST
+        self._share.record(began - cost_s, began)
+        if rest_s := self._share.rest_s(began):
+            reader.resting = asyncio.get_running_loop().call_later(rest_s, self._end_rest, hosted, reader)
+        elif backfill.is_verifying:  # it checks the store for damage in steps, and no event triggers the next
+            self.wake(hosted)
+
+    def _end_rest(self, hosted: HostedReplica, reader: _OpenReader) -> None:
+        reader.resting = None
+        self.wake(hosted)
 
     def _is_checkpoint_due(self, reader: _OpenReader) -> bool:
         """Return whether the reader has progress that should be checkpointed before the next tick.

@@ -40,7 +40,12 @@ class ImpairmentMonitor:
     """Owns the node's verdict on itself. `report_soon` has it sent to auto-admin."""
 
     def __init__(
-        self, parts: NodeParts, pressure: Pressure, cpu_seconds: Callable[[], float], report_soon: Callable[[], None]
+        self,
+        parts: NodeParts,
+        pressure: Pressure,
+        cpu_seconds: Callable[[], float],
+        report_soon: Callable[[], None],
+        has_clients: Callable[[], bool],
     ) -> None:
         self.times_impaired = 0
         self.signs = Signs()
@@ -53,6 +58,7 @@ class ImpairmentMonitor:
         self._peers = parts.peers
         self._vitals = parts.peers.vitals
         self._report_soon = report_soon
+        self._has_clients = has_clients
         self._meter = Meter(parts, cpu_seconds)
         self._judge = Judge(parts.settings.zone, parts.settings.impaired_after)
         self._evacuation = Evacuation(parts, pressure)
@@ -84,6 +90,7 @@ class ImpairmentMonitor:
         found = self._meter.read(now)
         self.signs = found.measured
         self._vitals.age()
+        self._vitals.has_clients = self._has_clients()
         peers = self._peers_in_other_zones()
         self._judge.examine(found, peers, now)
         is_suspect = self._judge.reason is not None or bool(found.unexplained.suspicions())

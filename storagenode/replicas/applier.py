@@ -29,7 +29,7 @@ BACKLOG: Final = 32
 
 
 class Applier:
-    """Applies one replica at a time, yielding to the event loop in between."""
+    """Applies one slice of a replica's entries at a time, yielding to the event loop in between."""
 
     def __init__(self, has_ample_space: Callable[[], bool]) -> None:
         """Replicas await their turn only while `has_ample_space()`: on a full disk, unapplied entries block reads."""
@@ -92,7 +92,8 @@ class Applier:
         del self._waiting[hosted]
         self._gathering.pop(hosted, None)
         self._urgent.pop(hosted, None)
-        hosted.applying.flush()
+        if hosted.applying.apply_slice():
+            self._waiting[hosted] = None
 
 
 def _awaits_turn(hosted: HostedReplica, tick: int) -> bool:

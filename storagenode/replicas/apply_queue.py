@@ -3,13 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import sys
+from bisect import bisect
 from collections.abc import Callable, Sequence
+from itertools import accumulate
+from operator import attrgetter
 
 from trizone.replication.messages import Entry
+from trizone.storagenode.state.commands.blocks import is_block
 from trizone.storagenode.storage.errors import DAMAGE, StoreFull
 from trizone.storagenode.storage.store import Store
 
 SMALL_ENTRIES, SMALL_BYTES = 128, 128 << 10
+SLICE_BYTES = 768 << 10
+"""A slice ends with the entry that exceeds this size. Smaller ones would cost clients' writes more commits."""
+BLOCK_SLICE_BYTES = 48 << 10
+"""The same for sorted blocks, which share few pages. It takes about a millisecond."""
+SLICES_MAX = 8
+"""Slices grow with a long queue, which thus stays bounded however fast entries arrive."""
+
+_payload = attrgetter("payload")
 
 
 class ApplyQueue:
@@ -36,18 +49,18 @@ class ApplyQueue:
     @property
     def size(self) -> int:
         """The bytes of all payloads."""
-        return sum([len(entry.payload) for entry in self.entries])
+        return sum(map(len, map(_payload, self.entries)))
 
     @property
     def is_small(self) -> bool:
         """Whether a store transaction's fixed cost would be a large part of applying these entries."""
         return len(self.entries) < SMALL_ENTRIES and self.size < SMALL_BYTES
 
-    def flush(self) -> None:
-        """Apply the entries, unless the queue is paused."""
+    def flush(self, count: int = sys.maxsize) -> None:
+        """Apply the entries, or the first `count` of them, unless the queue is paused."""
         if not self.entries or self.paused:
             return
-        entries, self.entries = self.entries, []
+        entries, self.entries = self.entries[:count], self.entries[count:]
         try:
             self._apply(entries)
         except BaseException as error:
@@ -59,6 +72,17 @@ class ApplyQueue:
                 raise
         if entries[0].position <= (position := self._store.applied().position):
             self._applied(position)
+
+    def apply_slice(self) -> bool:
+        """Apply as many entries as suit one turn of the event loop. Return whether more can be applied."""
+        if self.size <= BLOCK_SLICE_BYTES:
+            self.flush()
+            return False
+        payloads = list(map(_payload, self.entries))
+        ends = list(accumulate(map(len, payloads)))
+        size = BLOCK_SLICE_BYTES if is_block(max(payloads, key=len)) else SLICE_BYTES
+        self.flush(bisect(ends, max(size, ends[-1] // SLICES_MAX)) + 1)
+        return bool(self.entries) and not self.paused
 
     async def resume_after(self, seconds: float) -> None:
         """Try again after a pause, unless the queue was cleared by then."""

@@ -26,6 +26,7 @@ from trizone.storagenode.space.plain_data import PlainData
 from trizone.storagenode.state.locked import LockedMachine, has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.stale_reads import StaleReads
+from trizone.storagenode.state.writes.deduplication import IdReader
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA, Store
 
@@ -68,7 +69,9 @@ class ReplicaContext:
         self.guard.set()
         return self.keys.cipher(keys)
 
-    def machine(self, store: Store, parent: PartitionMachine | None = None) -> PartitionMachine:
+    def machine(
+        self, store: Store, parent: PartitionMachine | None = None, ids: IdReader | None = None
+    ) -> PartitionMachine:
         """A state machine over `store`, with the node's settings. It is a locked one if the store needs that."""
         if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
             store.keys.learn_stored(row)
@@ -76,9 +79,9 @@ class ReplicaContext:
             store.keys.learn(decode_table(schema))
         if store.keys.missing or has_deferred(store):
             self.stale_reads.forget(store)
-            return LockedMachine(store, parent)
+            return LockedMachine(store, parent, ids)
         limit = self.settings.item_collection_bytes_max
-        return PartitionMachine(store, item_collection_bytes_max=limit, stale=self.stale_reads, parent=parent)
+        return PartitionMachine(store, item_collection_bytes_max=limit, stale=self.stale_reads, parent=parent, ids=ids)
 
 
 class ReplicaEvents(Protocol[Hosted]):

@@ -32,6 +32,7 @@ from trizone.storagenode.state.commands.encrypted import encrypt_payload, is_enc
 from trizone.storagenode.state.lineage import is_seal
 from trizone.storagenode.state.locked import LockedMachine, committed_seal
 from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.state.writes.deduplication import IdReader
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.errors import DAMAGE, StoreBroken, StoreFull, StoreLocked
 from trizone.storagenode.storage.store import Store
@@ -141,16 +142,16 @@ class HostedReplica:
         self.applying.clear()
         self.perform(self.replica.snapshots.lose_state(self._context.clock.boottime()))
 
-    def state_restored(self, parent: PartitionMachine | None = None) -> None:
-        """Resume applying the log after a local rebuild of the store. `parent`: the state that it was derived from."""
-        self.state_replaced(parent)
+    def state_restored(self, parent: PartitionMachine | None = None, ids: IdReader | None = None) -> None:
+        """Resume applying the log after a local rebuild of the store. The arguments are those of `PartitionMachine`."""
+        self.state_replaced(parent, ids)
         self.perform(self.replica.snapshots.restored(self.store.applied().position))
 
-    def state_replaced(self, parent: PartitionMachine | None = None) -> None:
+    def state_replaced(self, parent: PartitionMachine | None = None, ids: IdReader | None = None) -> None:
         """Start over with a new state machine, now that the store holds a snapshot's or a rebuilt state."""
         self.applying.clear()
         self.change_health(Rebuilt(self.replica.epoch_at(self.replica.commit) or 0, self.replica.commit))
-        self._replace_machine(parent)
+        self._replace_machine(parent, ids)
 
     def change_health(self, event: Event) -> None:
         """Take one step of the health's state machine."""
@@ -185,11 +186,11 @@ class HostedReplica:
         self.steps += 1
         self._context.touched.add(self.partition_id)
 
-    def _replace_machine(self, parent: PartitionMachine | None) -> None:
+    def _replace_machine(self, parent: PartitionMachine | None, ids: IdReader | None = None) -> None:
         """Create a new state machine over the store, and notify those that depend on the old one."""
         self.touch()
         try:
-            self.partition = self._context.machine(self.store, parent)
+            self.partition = self._context.machine(self.store, parent, ids)
         except DAMAGE as error:  # the old machine stays, and neither serves nor applies until the repair
             self.applying.paused = True
             self.events.damaged(self, Damage.STORE, str(error))

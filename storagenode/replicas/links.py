@@ -329,6 +329,8 @@ class PeerLink:
         frame.beat.sequence = beat.sequence
         frame.beat.enrolled = beat.enrolled
         frame.beat.commits = beat.commits
+        if self._vitals.has_clients:
+            frame.has_clients = True
         if vitals is not None:
             frame.vitals.CopyFrom(vitals)
         self._urgent_lane().push(frame)

@@ -376,6 +376,8 @@ class Peers:
         reply = self.frame(frame.from_node)
         reply.beat_reply.sequence = received.reply.sequence
         reply.beat_reply.unfollowed = received.reply.unfollowed
+        if self.vitals.has_clients:
+            reply.has_clients = True
         if self.vitals.own is not None:
             reply.vitals.CopyFrom(self.vitals.own)
         self.vitals.hear(frame)

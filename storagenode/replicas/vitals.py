@@ -8,6 +8,8 @@ from trizone.cluster.wire import node_pb2, replication_pb2
 
 EXAMINATIONS_KEPT: Final = 6
 """A peer's vitals expire after so many of this node's examinations. Unlike seconds, those stop while it stalls."""
+CLIENTS_KEPT: Final = 2
+"""The same for a peer's word that it has clients."""
 
 
 class NodeVitals:
@@ -20,9 +22,14 @@ class NodeVitals:
         """None while no node has a suspicion."""
         self.of_peers: dict[int, replication_pb2.Vitals] = {}
         self._ages: dict[int, int] = {}
+        self.has_clients = False
+        """Whether this node served clients at its last examination."""
+        self._clients_kept = 0
 
     def hear(self, frame: replication_pb2.PeerFrame) -> None:
         """Keep the vitals in a beat or its reply. If it has none, the sender is well."""
+        if frame.has_clients:
+            self._clients_kept = CLIENTS_KEPT
         if frame.HasField("vitals"):
             self.of_peers[frame.from_node] = frame.vitals
             self._ages[frame.from_node] = 0
@@ -31,10 +38,16 @@ class NodeVitals:
 
     def age(self) -> None:
         """Count an examination, and forget the vitals of peers that have fallen silent."""
+        if self._clients_kept:
+            self._clients_kept -= 1
         for node in list(self.of_peers):
             self._ages[node] += 1
             if self._ages[node] > EXAMINATIONS_KEPT:
                 del self.of_peers[node]
+
+    def peers_have_clients(self) -> bool:
+        """Return whether a peer has lately said that it serves clients."""
+        return self._clients_kept > 0
 
     def is_asked(self) -> bool:
         """Return whether a peer wants to compare itself with this node."""

@@ -55,7 +55,7 @@ class QueuedRequest:
     """The memory that it holds, in bytes."""
     may_be_cancelled: bool
     is_background: bool = False
-    """No client waits for it, so on a busy node it gets only a small share of the time."""
+    """No client waits for it, so beside clients it gets only a small share of the time."""
     rank: str = ""
     """Orders a queue. For a read it is the client's request id, which rises with time, so a scan that arrives from its
     previous partition keeps its place."""
@@ -187,7 +187,7 @@ class Backlog:
             self._remove_first(key)
             first.expire()
             return True
-        if self._is_congested() or not first.may_run() or (first.is_background and not load.background_may_run(now)):
+        if self._is_congested() or not first.may_run() or (first.is_background and load.background.rest_s(now)):
             return False
         if key in self._long_read_queues and not self._long_read_may_step(key, now):
             return False

@@ -131,6 +131,9 @@ class Dispatcher:
         deadline, size = responder.received_at + seconds, responder.size + REQUEST_BYTES
         may_be_cancelled = not request.count and not kind.ends_transaction  # a group has the id of its first call
         is_bulk = kind.is_bulk(getattr(request, kind.field))
+        if is_bulk:
+            self._load.background_requests += 1
+            responder.connection.tell_of_clients()
         queued = QueuedRequest(request.id, step, expire, deadline, size, may_be_cancelled, is_bulk)
         if kind.reads:
             queued.rank = request.request_id

@@ -1,15 +1,16 @@
 """Measures a node's request load, and shares its time and memory between streams and background work.
 
 All backlogs of a node use one `ServingLoad`. It limits the memory of their queued requests, divides a turn on the event
-loop between them, and slows background work, such as exports, while clients keep the node busy.
+loop between them, and slows background work, such as exports, while the cluster has clients.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.pace import LoadDetector
+from trizone.cluster.runtime.pace import ClientActivity, LoadDetector, TimeShare
 
 TURN_SECONDS: Final = 0.005
 """How long requests may occupy the event loop before others get it. A step that has begun is finished."""
@@ -21,9 +22,7 @@ The state persists for a while, because requests that are starved of CPU do not 
 BUSY_SHARE: Final = 0.25
 """The share of its time above which fewer, heavier requests make the node busy."""
 BACKGROUND_SHARE: Final = 0.1
-"""The share of a busy node's time that background work gets."""
-BACKGROUND_PAUSE_SECONDS_MAX: Final = 0.25
-"""Limits the pause after a step that only seemed long, because the operating system interrupted it."""
+"""The share of the node's time that background requests get beside clients. Its own jobs get as much again."""
 WAITING_BYTES_MAX: Final = 32 << 20
 """The memory of all queued requests. Beyond it, the node reads only from streams that have little queued."""
 
@@ -39,14 +38,22 @@ class ServingLoad:
         self.waiting_bytes = 0
         self.dropped = 0
         """Requests that were given up unfinished, because nobody waited for them any more."""
+        self.background_requests = 0
+        """Those of `requests` for which no client waits."""
         self.client_seconds = 0.0
-        """The time spent on clients' requests since the start."""
-        self.has_many_requests = LoadDetector(clock, lambda: self.requests, BUSY_REQUESTS)
-        self._has_heavy_requests = LoadDetector(clock, lambda: self.client_seconds, BUSY_SHARE)
+        """The time spent on clients' requests as they arrived, since the start."""
+        self._queued_seconds = 0.0  # spent on other than background requests in the backlogs
+        self.has_many_requests = LoadDetector(clock, lambda: self.requests - self.background_requests, BUSY_REQUESTS)
+        self._has_heavy_requests = LoadDetector(clock, lambda: self.client_seconds + self._queued_seconds, BUSY_SHARE)
+        self._has_any_requests = ClientActivity(clock, lambda: self.client_seconds)
+        self.peers_have_clients: Callable[[], bool] = lambda: False
+        self.background = TimeShare(clock, self.cluster_has_clients, BACKGROUND_SHARE)
+        """For background requests, such as an export's reads."""
+        self.own_jobs = TimeShare(clock, self.cluster_has_clients, BACKGROUND_SHARE)
+        """For the jobs that this node runs. They do not poll for their turn, so they would starve those requests."""
         self.turn_seconds = TURN_SECONDS
         """How long one stream may occupy the event loop: its share of `TURN_SECONDS`."""
         self._backlogs = 0
-        self._background_at = 0.0
 
     def count_backlogs(self, change: int) -> None:
         """Note that one more (+1) or one less (-1) stream has queued requests, and divide the turn anew."""
@@ -54,8 +61,16 @@ class ServingLoad:
         self.turn_seconds = TURN_SECONDS / max(1, self._backlogs)
 
     def is_busy(self) -> bool:
-        """Return whether background work should yield to clients."""
+        """Return whether requests take a large part of the node's time."""
         return self.has_many_requests() or self._has_heavy_requests()
+
+    def has_clients(self) -> bool:
+        """Return whether this node serves any client."""
+        return self._has_any_requests() or self.has_many_requests()
+
+    def cluster_has_clients(self) -> bool:
+        """Return whether background work should yield. A peer's clients wait for this node too, as its follower."""
+        return self.has_clients() or self.peers_have_clients()
 
     @property
     def is_full(self) -> bool:
@@ -76,13 +91,9 @@ class ServingLoad:
         self.waiting -= 1
         self.waiting_bytes -= size
 
-    def background_may_run(self, now: float) -> bool:
-        """Return whether background work may take its next step."""
-        return now >= self._background_at or not self.is_busy()
-
     def record_work(self, began: float, ended: float, *, is_background: bool) -> None:
-        """Count one step of work. A background step postpones the next one, to keep within `BACKGROUND_SHARE`."""
+        """Count one step of a queued request. A background step postpones the next one."""
         if is_background:
-            self._background_at = began + min((ended - began) / BACKGROUND_SHARE, BACKGROUND_PAUSE_SECONDS_MAX)
+            self.background.record(began, ended)
         else:
-            self.client_seconds += ended - began
+            self._queued_seconds += ended - began

@@ -56,7 +56,7 @@ class ReadHandler:
         self._regions = regions
         self._propagation = propagation
         self._archive = archive
-        self._scans = VerifiedScans()
+        self._scans = VerifiedScans(load.background)
 
     def read(self, hosted: HostedReplica, kind: str, request: storage_pb2.Request, responder: Responder) -> None:
         """Answer or start a read. `kind` names its field of `Request.operation`. Raises CorruptItem and StoreBroken."""
@@ -96,6 +96,9 @@ class ReadHandler:
         of a `reader` of changes; and a wait until a global index has caught up.
         """
         if request.HasField("archive"):
+            if request.archive.changes:  # such polls are all that the archiver sends while it reads a backup back
+                self._load.background_requests += 1
+                responder.connection.tell_of_clients()
             self._archive.handle(hosted, request.archive, responder)
         elif not (request.reader or request.current or request.HasField("index_wait")):
             responder.statistics(hosted.partition.statistics())

@@ -9,10 +9,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from trizone.cluster.runtime.pace import TimeShare
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage.errors import DAMAGE
-from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
 
 SCANS_MAX: Final = 256
 """Beyond this, the least recently used scan is forgotten. If it returns, its store is verified again."""
@@ -21,7 +22,8 @@ SCANS_MAX: Final = 256
 class VerifiedScans:
     """The verifications of a node's recent scans."""
 
-    def __init__(self) -> None:
+    def __init__(self, share: TimeShare) -> None:
+        self._share = share
         self._scans: dict[tuple[int, int, bool], Verification | None] = {}
         """By scan id, replica id and whether it is the recheck. The value is None once it has passed."""
 
@@ -34,7 +36,7 @@ class VerifiedScans:
         key = query.scan, hosted.replica.replica, query.is_recheck
         verification = self._scans.pop(key) if key in self._scans else Verification(hosted.store)
         try:
-            has_passed = verification is None or verification.step()
+            has_passed = verification is None or verification.step(self._share.step_size(STEP_ROWS))
         except DAMAGE as error:
             if not query.is_recheck:
                 raise

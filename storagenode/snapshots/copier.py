@@ -51,8 +51,8 @@ COMPACT_BYTES: Final = 16 << 20
 """A store is compacted only if that frees more than this."""
 IDLE_SYNC_BYTES: Final = 16 << 20
 """Replaces `SYNC_BYTES` in a rebuild that has no clients to delay. Frequent syncs halve a disk's speed."""
-CATCH_UP_ROUNDS: Final = 1000
-CATCH_UP_BYTES: Final = 1 << 20
+CATCH_UP_ROUNDS: Final = 8000
+CATCH_UP_BYTES: Final = 128 << 10
 """A compacted store catches up in at most `CATCH_UP_ROUNDS` reads of the log, each of this size."""
 
 _log = logging.getLogger(__name__)

@@ -12,8 +12,8 @@ from trizone.storagenode.storage.store import Store
 
 IMBALANCE_MAX: Final = 0.2
 """A cut between item collections is preferred while it misses the middle by at most this share of the bytes."""
-STEP_ROWS: Final = 1024
-STEP_BYTES: Final = 4 << 20
+STEP_ROWS: Final = 384
+STEP_BYTES: Final = 1 << 20
 
 
 class CutSearch:

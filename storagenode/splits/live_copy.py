@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from trizone.cluster.key_range import KeyRange
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.cluster.runtime.pace import Pace
+from trizone.cluster.runtime.pace import Pace, TimeShare
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
 from trizone.storagenode.storage.store import Restoration, Staged, StoreError, Stores, WriteBatch
@@ -21,6 +21,8 @@ STEP_COST_MIN: Final = STEP_BYTES // 2
 GROWTH_FACTOR: Final = 4
 """For each byte that the replica grows, this many are copied outside the rate limit, so that the copy ends."""
 STEPS_AT_ONCE: Final = 8
+COPIES_SHARE: Final = 0.25
+"""The share of the node's time that copies get beside clients, besides what they need to outrun the writes."""
 
 
 class Destination(NamedTuple):
@@ -45,7 +47,13 @@ class LiveCopy:
     """One running copy. `staged` is in the order of its destinations."""
 
     def __init__(
-        self, hosted: HostedReplica, staged: Sequence[Staged], rows: RangeCopy, executor: BlockingExecutor, pace: Pace
+        self,
+        hosted: HostedReplica,
+        staged: Sequence[Staged],
+        rows: RangeCopy,
+        executor: BlockingExecutor,
+        pace: Pace,
+        share: TimeShare,
     ) -> None:
         self.staged = staged
         self.rows = rows
@@ -53,6 +61,7 @@ class LiveCopy:
         self._machine = hosted.partition
         self._executor = executor
         self._pace = pace
+        self._share = share
         self._failure: StoreError | None = None
         self._first_size = hosted.store.applied().size
         self._unpaced_bytes = self._synced_bytes = 0
@@ -69,10 +78,12 @@ class LiveCopy:
             raise self._failure or SourceReplaced("the replica's state was replaced")
 
     async def advance(self) -> None:
-        """Copy some rows, and wait for the rate limit. Raises StoreError."""
+        """Copy some rows, and wait for the rate limit and for clients. Raises StoreError."""
         self.check()
-        rows = self.rows
-        cost = max(rows.step(), STEP_COST_MIN)
+        rows, share = self.rows, self._share
+        began = share.clock.boottime()
+        cost = max(rows.step(share.step_size), share.step_size(STEP_COST_MIN))
+        share.record(began, share.clock.boottime())
         owed = GROWTH_FACTOR * (self._hosted.store.applied().size - self._first_size)
         for _ in range(STEPS_AT_ONCE - 1):
             if self._unpaced_bytes < owed:
@@ -81,7 +92,10 @@ class LiveCopy:
             self._synced_bytes = rows.copied_bytes
             for each in self.staged:
                 await self._executor.run(each.store.sync)
-        await asyncio.sleep(0 if rows.complete or self._unpaced_bytes < owed else self._pace.charge(cost))
+        if rows.complete or self._unpaced_bytes < owed:
+            await asyncio.sleep(0)
+        else:
+            await asyncio.sleep(max(self._pace.charge(cost), share.rest_s(share.clock.boottime())))
 
     def detach(self) -> None:
         """Stop following the replica's writes."""
@@ -108,10 +122,11 @@ class LiveCopy:
 class LiveCopies:
     """Starts the live copies of a node."""
 
-    def __init__(self, stores: Stores, executor: BlockingExecutor, pace: Pace) -> None:
+    def __init__(self, stores: Stores, executor: BlockingExecutor, pace: Pace, share: TimeShare) -> None:
         self._stores = stores
         self._executor = executor
         self._pace = pace
+        self._share = share
         self._encrypts: dict[tuple[int, int], bool] = {}  # by the partition and replica of each staged store
 
     @property
@@ -157,7 +172,8 @@ class LiveCopies:
                     each.store.keys = hosted.store.keys
                     each.store.write(WriteBatch(encrypts=True))
                 targets = [Target(each.store, to.keys) for each, to in zip(staged, destinations, strict=True)]
-                copy = LiveCopy(hosted, staged, RangeCopy(hosted.store, targets, kinds), self._executor, self._pace)
+                rows = RangeCopy(hosted.store, targets, kinds)
+                copy = LiveCopy(hosted, staged, rows, self._executor, self._pace, self._share)
                 try:
                     yield copy
                 finally:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from trizone.cluster.runtime.pace import TimeShare
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.coordinator import SplitCoordinator
-from trizone.storagenode.splits.live_copy import LiveCopies
+from trizone.storagenode.splits.live_copy import COPIES_SHARE, LiveCopies
 from trizone.storagenode.splits.members import MemberCalls
 from trizone.storagenode.splits.participant import Participant
 from trizone.storagenode.splits.participants import Participants
@@ -22,9 +23,15 @@ class Splits:
     """`registry` is built later, because its replicas send their events here."""
 
     def __init__(
-        self, parts: NodeParts, copier: SnapshotCopier, registry: Callable[[], Replicas], beat_soon: Callable[[], None]
+        self,
+        parts: NodeParts,
+        copier: SnapshotCopier,
+        registry: Callable[[], Replicas],
+        beat_soon: Callable[[], None],
+        has_clients: Callable[[], bool],
     ) -> None:
-        self.copies = copies = LiveCopies(parts.stores, parts.executor, copier.pace)
+        share = TimeShare(parts.clock, has_clients, COPIES_SHARE)
+        self.copies = copies = LiveCopies(parts.stores, parts.executor, copier.pace, share)
         release = Release(parts, copies, copier)
 
         def participant(hosted: HostedReplica) -> Participant:

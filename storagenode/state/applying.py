@@ -23,6 +23,7 @@ from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table, decode_table
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state import expiry as expiries
+from trizone.storagenode.state.blocks import save_fence
 from trizone.storagenode.state.changes import stream_shards
 from trizone.storagenode.state.changes.readers import ChangeReaders
 from trizone.storagenode.state.clock_history import (
@@ -34,6 +35,7 @@ from trizone.storagenode.state.clock_history import (
     stamped_above,
 )
 from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.blocks import BlockCommand
 from trizone.storagenode.state.commands.encrypted import ENCRYPTED, decrypt_payload
 from trizone.storagenode.state.commands.forgetting import ForgetCommand, save_forgotten
 from trizone.storagenode.state.commands.indexes import IndexWriteCommand, ReadCommand, TouchCommand
@@ -188,6 +190,21 @@ class WriteBatchBuilder:
                 self.forgotten, self.ids, self._positions = position, [], []
                 save_forgotten(position, self.batch)
                 return 0
+            case BlockCommand():
+                self._add_block(command, position)
+                return 0
+
+    def _add_block(self, command: BlockCommand, position: int) -> None:
+        """Add a block's rows: all at once, unless other rows follow from them."""
+        save_fence(command, self.batch)
+        if self.readers.follows or self.local is not None or self.expiry is not None or self._is_global:
+            for key, stored, old_size in zip(command.keys, command.stored, command.old_sizes, strict=True):
+                self._write(key, stored, old_size, position)
+            return
+        self.batch.items.update(zip(command.keys, command.stored, strict=True))
+        self._items += command.old_sizes.count(0)
+        self._size += command.size - sum(command.old_sizes)
+        self._stamp = max(self._stamp, command.stamp)
 
     def _add_clock_command(self, command: RewindCommand | FloorCommand, position: int) -> None:
         if isinstance(command, FloorCommand):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import repeat
 
 from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.writes import ItemWrite
@@ -159,6 +160,14 @@ class Items:
     def put_row_in_flight(self, key: bytes, stored: bytes | None, position: int) -> None:
         """Record an encoded row of a global index, or its deletion, by the entry at `position`."""
         self._rows[key] = (position, stored)
+
+    def put_rows_in_flight(self, keys: Sequence[bytes], stored: Sequence[bytes], position: int) -> None:
+        """Record the encoded rows of the block at `position`."""
+        self._rows.update(zip(keys, zip(repeat(position), stored), strict=True))
+
+    def has_any_in_flight(self, keys: Sequence[bytes]) -> bool:
+        """Return whether a write in flight changes one of these items."""
+        return not self._rows.keys().isdisjoint(keys)
 
     def tombstone(self, key: bytes) -> bytes | None:
         """The unverified tombstone of a global table's missing item, in flight or applied."""

@@ -21,7 +21,7 @@ from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state.in_flight import InFlightMaps
 from trizone.storagenode.state.lineage import SealCommand, decode_seal, is_seal, load_lineage
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.state.writes.deduplication import Deduplication
+from trizone.storagenode.state.writes.deduplication import Deduplication, IdReader
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.memory_store import MemoryStore
@@ -48,14 +48,14 @@ def committed_seal(machine: PartitionMachine) -> SealCommand | None:
 class LockedMachine(PartitionMachine):
     """Like that of a log replica, it has no schema, items, marks or readers, so nothing is served from it.
 
-    `before`: a machine of the same state, whose operation ids need not be read again.
+    `before`: a machine of the same state, whose operation ids need not be read again. Or `ids` has read them.
     """
 
-    def __init__(self, store: Store, before: PartitionMachine | None = None) -> None:
+    def __init__(self, store: Store, before: PartitionMachine | None = None, ids: IdReader | None = None) -> None:
         super().__init__(MemoryStore())
         self._locked_store = store
         self._replaying: PartitionMachine | None = None
-        self.deduplication = Deduplication(store, InFlightMaps(), None if before is None else before.deduplication)
+        self.deduplication = Deduplication(store, InFlightMaps(), ids if before is None else before.deduplication)
         self._follow_lineage()
         self.deferred_seal: SealCommand | None = None
         self._total = self._replayed = 0  # the running total after the last deferred entry, and before the first

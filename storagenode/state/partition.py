@@ -19,6 +19,7 @@ from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.table import Table, decode_table, encode_table
 from trizone.replication.messages import Entry
 from trizone.storagenode.state.applying import WriteBatchBuilder, last_delete
+from trizone.storagenode.state.blocks import BlockWrites
 from trizone.storagenode.state.changes.readers import load_readers
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.transactions import Mark
@@ -35,7 +36,7 @@ from trizone.storagenode.state.transactions.finishing import finish
 from trizone.storagenode.state.transactions.tokens import Tokens
 from trizone.storagenode.state.writes import journal_writes
 from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose, Repeat
-from trizone.storagenode.state.writes.deduplication import Deduplication
+from trizone.storagenode.state.writes.deduplication import Deduplication, IdReader
 from trizone.storagenode.state.writes.evaluation import (
     Changed,
 )
@@ -57,13 +58,14 @@ class PartitionMachine:
         item_collection_bytes_max: int = ITEM_COLLECTION_BYTES_MAX,
         stale: StaleReads | None = None,
         parent: PartitionMachine | None = None,
+        ids: IdReader | None = None,
     ) -> None:
-        """`parent`: the sealed partition that `store` was just derived from."""
+        """`parent`: the sealed partition that `store` was just derived from. `ids`: what has read its ids."""
         self._store = store
         self._stale = stale or StaleReads()
         self._stale.forget(store)
         self.items = items = Items(store, item_collection_bytes_max)
-        known = None if parent is None else parent.deduplication
+        known = ids if parent is None else parent.deduplication
         self.deduplication: Deduplication = Deduplication(store, items.in_flight, known)
         self._tokens = Tokens(store, items.in_flight)
         self._last_delete = last_delete(store)
@@ -74,6 +76,7 @@ class PartitionMachine:
         self.expiry = load_expiry(store, self._applied_schema)
         self._index_rows = IndexRows(store, items)
         self._regional = Regional(store, items)
+        self._blocks = BlockWrites(store, items)
         self._may_have_changes = True
         self._set_schema(self._applied_schema, self._applied_local)
         self.row_sums = RowSums(store.applied().position, store.row_sum())
@@ -125,6 +128,8 @@ class PartitionMachine:
                 return self._regional.decide(request.regional_write, wall_ms, position, takes_future())
             case "evaluate":
                 return journal_writes.evaluate(self.items, request, self._applied_schema)
+            case "block":
+                return self._blocks.decide(request.block, wall_ms, position)
         if self.schema is not None and self.schema.journal is not None:
             return journal_writes.refuse_direct(request, first)
         return WriteRun(self.items, self._tokens, self.deduplication, request, wall_ms, position).decide(first)

@@ -290,7 +290,7 @@ class LmdbStore:
             with closing(rows):
                 walk.take(rows if first is None else chain((first,), rows), rows_max)
 
-    def operation_ids(self, first_position: int = 0) -> Iterator[OperationIdRow]:
+    def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow, None, None]:
         """Yield the operation id rows that begin at `first_position` or later, in order of position."""
         low, high = layout.operation_ids_key(first_position), layout.prefix_end(layout.OPERATION_IDS)
         with closing(self.rows(low, high)) as rows:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import struct
 from bisect import bisect_left, insort
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator
 from contextlib import closing
 from functools import partial
 from itertools import chain, islice
@@ -127,7 +127,7 @@ class MemoryStore:
 
         return look
 
-    def operation_ids(self, first_position: int = 0) -> Iterator[OperationIdRow]:
+    def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow, None, None]:
         """Yield the operation id rows that begin at `first_position` or later, in order of position."""
         for key, value in self._range(
             layout.operation_ids_key(first_position), layout.prefix_end(layout.OPERATION_IDS)

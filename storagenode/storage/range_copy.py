@@ -6,7 +6,7 @@ if each of its writes is passed to `mirror`. The targets then always equal the s
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from typing import Final, NamedTuple
 
@@ -60,10 +60,13 @@ class RangeCopy:
         """Whether the targets have all their rows."""
         return self._cursor == _END
 
-    def step(self) -> int:
-        """Copy the next rows and return their bytes. Raises SourceDamaged, or a target's StoreError."""
+    def step(self, scaled: Callable[[int], int] = lambda bound: bound) -> int:
+        """Copy the next rows and return their bytes. Raises SourceDamaged, or a target's StoreError.
+
+        `scaled` may lower the bounds of the step.
+        """
         try:
-            rows, size, cursor = self._read()
+            rows, size, cursor = self._read(scaled(STEP_ROWS), scaled(STEP_BYTES))
         except DAMAGE as error:
             raise SourceDamaged(str(error)) from error
         if rows:
@@ -83,13 +86,13 @@ class RangeCopy:
         if total % MODULUS != self._source.row_sum():
             raise SourceDamaged("its rows are not those that were written")
 
-    def _read(self) -> tuple[list[_Row], int, bytes]:
+    def _read(self, rows_max: int, size_max: int) -> tuple[list[_Row], int, bytes]:
         rows: list[_Row] = []
         size = 0
         for kind in sorted(kind for kind in self._kinds if kind >= self._cursor[:1]):
             with closing(self._source.rows(max(kind, self._cursor), layout.prefix_end(kind))) as found:
                 for key, value in found:
-                    if len(rows) >= STEP_ROWS or size >= STEP_BYTES:
+                    if len(rows) >= rows_max or size >= size_max:
                         return rows, size, key
                     verify_row(key, value)
                     rows.append((key, value))

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator
 from typing import Final, NamedTuple, Protocol
 
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
@@ -131,7 +131,7 @@ class StoreRows(Protocol):
         memory."""
         ...
 
-    def operation_ids(self, first_position: int = 0) -> Iterator[OperationIdRow]:
+    def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow, None, None]:
         """Yield the operation id rows that begin at `first_position` or later, in order of position."""
         ...
 

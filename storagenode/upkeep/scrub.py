@@ -124,12 +124,12 @@ class Scrub:
 
     async def check(self, hosted: HostedReplica) -> None:
         """Verify one replica's rows and their sum, and report any damage for repair."""
-        if not _may_be_checked(hosted):
+        if not may_be_checked(hosted):
             return
         rows_counted, work = 0, 0
         try:
             async for walk in steps(hosted.store, self._executor):
-                if walk.void or not _may_be_checked(hosted):
+                if walk.void or not may_be_checked(hosted):
                     return
                 self.rows_checked += walk.rows - rows_counted
                 rows_counted = walk.rows
@@ -142,7 +142,7 @@ class Scrub:
         except StoreLocked:
             return
         except DAMAGE as error:
-            if _may_be_checked(hosted):
+            if may_be_checked(hosted):
                 self.wrong_sums += isinstance(error, StoreBroken)
                 hosted.found_damage(error)
 
@@ -265,7 +265,7 @@ class Scrub:
                 continue
             if query.differs:
                 self._repair_diverged(hosted)
-            if not _may_be_checked(hosted):
+            if not may_be_checked(hosted):
                 continue
             known = hosted.partition.row_sums.known()
             positions = [position for position in query.positions if position in known]
@@ -274,7 +274,7 @@ class Scrub:
         return reply.SerializeToString()
 
 
-def _may_be_checked(hosted: HostedReplica) -> bool:
+def may_be_checked(hosted: HostedReplica) -> bool:
     """Return whether the replica has its state and its keys, and is not known to be damaged."""
     return not (hosted.dropped or hosted.locked or hosted.replica.lacks_state or hosted.health.is_damaged)
 

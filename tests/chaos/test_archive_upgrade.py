@@ -1,7 +1,8 @@
-"""Backups and recovery windows through a rolling upgrade from the release without histories."""
+"""Backups, recovery windows and running jobs through a rolling upgrade."""
 
 from __future__ import annotations
 
+import json
 from functools import partial
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from tests.chaos.harness.deployment import CURRENT, deployed
 from tests.chaos.harness.real_cluster import until
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.support.launching import version_at
+from tests.support.samples.grouped_table import index_request
 from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.objects.folder import FolderStore
@@ -65,3 +67,52 @@ async def test_each_backup_and_moment_of_an_upgrade_restores(roles: tuple[str, .
         await client.close()
         assert len(list(archive.glob("clusters/*"))) == 1
         assert (await ArchiveCheck(FolderStore(archive), read_data=True).verify()).is_clean
+
+
+async def test_imports_restores_and_backfills_go_on_through_an_upgrade_to_sorted_blocks(tmp_path: Path) -> None:
+    """Three jobs begin just before each role restarts. The last ones run while the feature level rises."""
+    old, bucket, count = version_at("9000b285", tmp_path / "old"), tmp_path / "data/archive/buckets/bucket", 12_000
+    async with deployed(old, tmp_path / "data", "--routers", "2") as (region,):
+        client = region.client("admin")
+        bucket.mkdir(parents=True)
+        items = ({"id": {"S": str(n)}, "group": {"S": str(n % 99)}, "data": {"S": "x" * 300}} for n in range(count))
+        (bucket / "items").write_text("\n".join(json.dumps({"Item": item}) for item in items))
+        source = {"S3BucketSource": {"S3Bucket": "bucket"}, "InputFormat": "DYNAMODB_JSON"}
+
+        async def has_ended(operation: str, body: dict[str, str]) -> bool:
+            return "CREATING" not in str(await client.call(operation, body))
+
+        async def is_listed(table: str) -> bool:
+            return table in (await client.call("ListTables", {}))["TableNames"]
+
+        async def counted(table: str, **index: str) -> int:
+            await until(partial(has_ended, "DescribeTable", {"TableName": table}), f"{table} is filled")
+            request, found = {"TableName": table, "Select": "COUNT", **index}, 0
+            while "LastEvaluatedKey" in (page := await client.call("Scan", request)):
+                request["ExclusiveStartKey"], found = page["LastEvaluatedKey"], found + page["Count"]
+            return found + page["Count"]
+
+        await client.call("ImportTable", {**source, "TableCreationParameters": table_request("first")})
+        await until(partial(is_listed, "first"), "the import has created its table")
+        assert await counted("first") == count
+        created = await client.call("CreateBackup", {"TableName": "first", "BackupName": "one"})
+        backup = {"BackupArn": created["BackupDetails"]["BackupArn"]}
+        await until(partial(has_ended, "DescribeBackup", backup), "the backup is available")
+        for role in ("storagenode", "autoadmin", "router", "none"):
+            *earlier, last = region.names(role) or [""]
+            for name in (*earlier, last):
+                if name == last:
+                    await client.call("UpdateTable", index_request("first", role))
+                    await client.call("ImportTable", {**source, "TableCreationParameters": table_request(f"{role}-in")})
+                    await client.call("RestoreTableFromBackup", {**backup, "TargetTableName": f"{role}-back"})
+                    await until(partial(is_listed, f"{role}-in"), "the import has created its table")
+                    assert not await has_ended("DescribeTable", {"TableName": f"{role}-back"})
+                if name:
+                    await region.stop(name)
+                    await region.start(CURRENT, name)
+                    await until(partial(region.get, name, "/readyz?synced"), f"{name} is in sync")
+            if role == "router":
+                await region.reaches("feature_level", SUPPORTED_LEVEL)
+            found = [await counted(f"{role}-in"), await counted(f"{role}-back"), await counted("first", IndexName=role)]
+            assert found == [count] * 3
+        await client.close()

@@ -23,6 +23,7 @@ from tests.simulation.scenarios.backups import BackupsPlan, run_backups
 from tests.simulation.scenarios.clocks import draw_clocks, run_clocks
 from tests.simulation.scenarios.encryption import draw_encryption, run_encryption
 from tests.simulation.scenarios.lazy import draw_lazy, run_lazy
+from tests.simulation.scenarios.loads import draw_loads, run_loads
 from tests.simulation.scenarios.overload import draw_overload, run_overload
 from tests.simulation.scenarios.regions import RegionsPlan, run_regions
 from tests.simulation.scenarios.scale import draw_scale, run_scale
@@ -44,6 +45,7 @@ SCENARIOS = {
     "overload": (draw_overload, run_overload),
     "triggers": (draw_triggers, run_triggers),
     "backups": (lambda _: BackupsPlan(), run_backups),
+    "loads": (draw_loads, run_loads),
     "encryption": (draw_encryption, run_encryption),
     "vectors": (draw_vectors, run_vectors),
     "scale": (draw_scale, run_scale),
@@ -63,8 +65,8 @@ def main() -> int:
         "--scenario",
         choices=tuple(SCENARIOS),
         default="storm",
-        help="one cluster, several, a strong table, many splits, overload, triggers, backups, keys, vectors, size, "
-        "lazy partitions, wrong clocks, short storms that aim at recovery, or sick nodes",
+        help="one cluster, several, a strong table, many splits, overload, triggers, backups, loads, keys, vectors, "
+        "size, lazy partitions, wrong clocks, short storms that aim at recovery, or sick nodes",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

@@ -35,7 +35,7 @@ MAY_IMPORT = {
 # A package's folders, lowest first. Each may import only earlier ones, and the modules at the top of its package.
 LAYERS = {
     "cluster": "wire system runtime catalog security objects net encryption archive timekeeping clients monitoring "
-    "faults requests consumer",
+    "faults requests blocks consumer",
     "router": "jobs partiql reads tables transactions streams scaling backups http shapes transfers items access "
     "triggers stacks apis admin faults",
     "storagenode": "log storage state vectors capacity space replicas impairment snapshots splits upkeep feeds serving",

@@ -139,6 +139,10 @@ class Feature(IntEnum):
     """Nodes exchange vitals, refuse eventually consistent reads that another replica should answer, and serve
     `Storage/Relay`. An older router would never accept a stale answer, not even from the last running node."""
 
+    SORTED_BLOCKS = 38
+    """Restores, imports and backfills send `Block` requests, which leaders log as BLOCK entries. A TOUCH entry may open
+    a round of blocks, and nodes serve `Node/Verify`."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

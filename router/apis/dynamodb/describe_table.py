@@ -80,9 +80,8 @@ async def index_counts(table: Table, context: RequestContext) -> dict[str, Count
 async def _statistics(table: Table, partition: Partition, context: RequestContext) -> storage_pb2.StatisticsReply:
     """A partition's counts: its leader's, or any replica's when the leader is silent."""
     for any_replica in (False, True):
-        call = Call.to(
-            partition, table, storage_pb2.Statistics(), any_replica=any_replica, request_id=context.request_id
-        )
+        call = Call.to(partition, table, storage_pb2.Statistics(), any_replica=any_replica)
+        call.for_request = context.request_id  # jobs would yield to a `request_id`, and so to those who wait for them
         try:
             async with asyncio.timeout(STATISTICS_SECONDS):
                 return (await context.executor.call(call)).statistics

@@ -16,7 +16,8 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.replacing.causes import RULES, Cause, Resumption, Room
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.storage.errors import is_out_of_space
+from trizone.storagenode.state.writes.deduplication import STEP_IDS, IdReader
+from trizone.storagenode.storage.errors import DAMAGE, is_out_of_space
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import Restoration, Staged, Store, StoreBroken, StoreError, StoreFull
 
@@ -87,6 +88,7 @@ class Replacer:
         try:
             if replacement.catch_up is not None:
                 await replacement.catch_up(staged.store)
+            ids = await _read_ids(replacement, staged.store)
             is_swapped = _passes_last_check(hosted, replacement, staged.store)
             if is_swapped and replacement.manifest is not None:
                 is_swapped = await self._record_and_swap(hosted, replacement.manifest, staged.restoration)
@@ -94,7 +96,7 @@ class Replacer:
                 self._swap(hosted, replacement.cause, staged.restoration)
             if is_swapped:
                 with _without_way_back(hosted):
-                    _resume(hosted, replacement)
+                    _resume(hosted, replacement, ids)
                 replacement.on_resumed()
             await self._executor.run(staged.restoration.discard)  # freeing a large file takes seconds
         except BaseException:  # including cancellation: a store left open cannot be recreated
@@ -167,13 +169,27 @@ def _passes_last_check(hosted: HostedReplica, replacement: Replacement, new: Sto
     return new.applied().position >= hosted.replica.first_position - 1  # the log may have been trimmed meanwhile
 
 
-def _resume(hosted: HostedReplica, replacement: Replacement) -> None:
+async def _read_ids(replacement: Replacement, new: Store) -> IdReader | None:
+    """Read in steps the operation ids that the replica's next state machine would otherwise load in one turn."""
+    starts_over = RULES[replacement.cause].resumption in (Resumption.REPLAY, Resumption.INSTALL)
+    if not starts_over or replacement.parent is not None:
+        return None
+    try:
+        ids = IdReader(new)
+        while not ids.step(new, STEP_IDS):  # noqa: ASYNC110  it waits for nothing
+            await asyncio.sleep(0)
+    except DAMAGE:  # the state machine meets it again, and has it repaired
+        return None
+    return ids
+
+
+def _resume(hosted: HostedReplica, replacement: Replacement, ids: IdReader | None) -> None:
     match RULES[replacement.cause].resumption:
         case Resumption.NEW_MACHINE:
             hosted.state_replaced()
         case Resumption.REPLAY:
             hosted.lose_state()
-            hosted.state_restored(replacement.parent)
+            hosted.state_restored(replacement.parent, ids)
         case Resumption.INSTALL:
-            hosted.state_replaced()
+            hosted.state_replaced(ids=ids)
             hosted.perform(hosted.replica.snapshots.installed())

@@ -19,7 +19,7 @@ from trizone.dynamo.regions import receiving_regions
 from trizone.dynamo.table import Table
 from trizone.storagenode.state.changes import stream_ranges
 from trizone.storagenode.state.changes.stream_ranges import StreamRanges, load_ranges
-from trizone.storagenode.state.commands.indexes import ReadCommand, TouchCommand
+from trizone.storagenode.state.commands.indexes import DONE, LOADING, ReadCommand, TouchCommand
 from trizone.storagenode.state.lineage import Lineage, load_lineage
 from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
@@ -87,6 +87,8 @@ class Fill(NamedTuple):
     """The position of the last TOUCH entry. After the final one, an index that has read up to here is complete."""
     through: bytes = b""
     """The last row key scanned. For a region, the full store key of the last item or tombstone."""
+    is_loading: bool = False
+    """Whether that entry opened a round of blocks, so that the index may still receive some."""
 
 
 class ChangeSpan(NamedTuple):
@@ -238,7 +240,7 @@ class ChangeReaders:
         """The state after the backfill entry at `position`."""
         if command.index not in self.fills:
             return self
-        fill = Fill(command.done, position, command.through)
+        fill = Fill(command.done, position, command.through, command.is_loading)
         batch.meta[_fill_name(command.index)] = _encode_fill(fill)
         return replace(self, fills={**self.fills, command.index: fill})
 
@@ -269,12 +271,12 @@ def _fill_name(index: int) -> bytes:
 
 
 def _encode_fill(fill: Fill) -> bytes:
-    return _FILL.pack(fill.done, fill.position) + fill.through
+    return _FILL.pack(LOADING if fill.is_loading else fill.done, fill.position) + fill.through
 
 
 def _decode_fill(value: bytes) -> Fill:
-    done, position = _FILL.unpack_from(value)
-    return Fill(bool(done), position, value[_FILL.size :])
+    stage, position = _FILL.unpack_from(value)
+    return Fill(stage == DONE, position, value[_FILL.size :], stage == LOADING)
 
 
 def _present(value: bytes | None) -> bytes:

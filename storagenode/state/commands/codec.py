@@ -10,6 +10,7 @@ Layout, little endian, after one byte of format version and one byte of command:
 * PREPARE, COMMIT, CANCEL: see `transactions`.
 * PREPARES, COMMITS: see `transaction_groups`.
 * INDEX_WRITE, READ, TOUCH: see `indexes`.
+* BLOCK: see `blocks`.
 * SHARDS: see `changes.stream_shards`.
 * EXPIRY: see `expiry`.
 * SEAL: see `lineage`.
@@ -32,7 +33,7 @@ import msgspec
 
 from trizone.storagenode.state import clock_history, expiry, lineage
 from trizone.storagenode.state.changes import stream_shards
-from trizone.storagenode.state.commands import forgetting, indexes, transactions
+from trizone.storagenode.state.commands import blocks, forgetting, indexes, transactions
 from trizone.storagenode.state.commands import regions as regional
 from trizone.storagenode.state.commands import transaction_groups as groups
 from trizone.storagenode.state.commands import writes as writes_command
@@ -77,6 +78,7 @@ Command: TypeAlias = (
     | indexes.IndexWriteCommand
     | indexes.ReadCommand
     | indexes.TouchCommand
+    | blocks.BlockCommand
     | stream_shards.ShardsCommand
     | expiry.ExpiryCommand
     | regional.RegionalCommand
@@ -116,6 +118,7 @@ _DECODERS: dict[bytes, Callable[[bytes], Command]] = {
     bytes((FORMAT_VERSION, indexes.INDEX_WRITE)): indexes.decode_index_write,
     bytes((FORMAT_VERSION, indexes.READ)): indexes.decode_read,
     bytes((FORMAT_VERSION, indexes.TOUCH)): indexes.decode_touch,
+    bytes((FORMAT_VERSION, blocks.BLOCK)): blocks.decode_block,
     bytes((FORMAT_VERSION, stream_shards.SHARDS)): stream_shards.decode_shards,
     bytes((FORMAT_VERSION, expiry.EXPIRY)): expiry.decode_expiry,
     bytes((FORMAT_VERSION, regional.REGIONAL)): regional.decode_regional,

@@ -5,8 +5,8 @@ Layout, little endian, after one byte of format version and one byte of command 
 * INDEX_WRITE: source partition (8), its position (8), number of rows (4); for each row length of its key (2), length of
   the stored entry (4), size of the entry that was there (4), key and stored entry (dynamo.codec; none: the row goes).
 * READ: number of readers (2); for each length of its name (1), position (8) and name.
-* TOUCH: id of the index's table (8), whether it was the last (1), length of the last row key looked at (2), that key,
-  then length (2) and bytes of each key touched.
+* TOUCH: id of the index's table (8), the stage (1), length of the last row key looked at (2), that key, then length (2)
+  and bytes of each key touched. The stage is 1 for the last step, 2 if it opens a round of blocks, and otherwise 0.
 """
 
 from __future__ import annotations
@@ -18,6 +18,8 @@ from dataclasses import dataclass
 import msgspec
 
 INDEX_WRITE, READ, TOUCH = 20, 21, 22
+DONE, LOADING = 1, 2
+"""The stages of a backfill."""
 
 _FORMAT_VERSION = 1
 _INDEX_WRITE = struct.Struct("<BBQQI")
@@ -54,12 +56,16 @@ class ReadCommand:
 
 @dataclass(frozen=True, slots=True)
 class TouchCommand:
-    """One backfill step: the row keys to send. It covers all items up to `through`; `done` marks the last step."""
+    """One backfill step: the row keys to send. It covers all items up to `through`; `done` marks the last step.
+
+    If it `is_loading`, the items after `through` are sent as blocks from now on (`storagenode/feeds/block_fill.py`).
+    """
 
     index: int
     done: bool
     through: bytes
     keys: tuple[bytes, ...]
+    is_loading: bool = False
 
 
 def encode_index_write(source: int, position: int, rows: Sequence[IndexRowWrite]) -> bytes:
@@ -102,9 +108,9 @@ def decode_read(payload: bytes) -> ReadCommand:
     return ReadCommand(positions)
 
 
-def encode_touch(index: int, keys: Sequence[bytes], through: bytes, *, done: bool) -> bytes:
+def encode_touch(index: int, keys: Sequence[bytes], through: bytes, *, done: bool, is_loading: bool = False) -> bytes:
     """The payload of a TOUCH entry."""
-    parts = [_TOUCH.pack(_FORMAT_VERSION, TOUCH, index, done, len(through)), through]
+    parts = [_TOUCH.pack(_FORMAT_VERSION, TOUCH, index, LOADING if is_loading else done, len(through)), through]
     for key in keys:
         parts += (_KEY.pack(len(key)), key)
     return b"".join(parts)
@@ -112,7 +118,7 @@ def encode_touch(index: int, keys: Sequence[bytes], through: bytes, *, done: boo
 
 def decode_touch(payload: bytes) -> TouchCommand:
     """Decode the payload of a TOUCH entry."""
-    _, _, index, done, length = _TOUCH.unpack_from(payload)
+    _, _, index, stage, length = _TOUCH.unpack_from(payload)
     at = _TOUCH.size + length
     through = payload[_TOUCH.size : at]
     keys = []
@@ -120,4 +126,4 @@ def decode_touch(payload: bytes) -> TouchCommand:
         (length,) = _KEY.unpack_from(payload, at)
         at += _KEY.size + length
         keys.append(payload[at - length : at])
-    return TouchCommand(index, bool(done), through, tuple(keys))
+    return TouchCommand(index, stage == DONE, through, tuple(keys), stage == LOADING)

@@ -11,7 +11,10 @@ docs/developing/retries.md.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from contextlib import closing
 from itertools import takewhile
+from math import inf
+from typing import TypeAlias
 
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.state.commands.codec import Command, WriteCommand
@@ -27,6 +30,33 @@ from trizone.storagenode.state.writes.results import result_at
 from trizone.storagenode.state.writes.unwritten_answers import UnwrittenAnswers
 from trizone.storagenode.storage.store import StoreRows
 
+STEP_IDS = 1024
+"""Loading so many ids takes under two milliseconds."""
+
+
+class IdReader:
+    """Reads a store's operation ids in steps. The store must not be written before `finish`."""
+
+    def __init__(self, store: StoreRows) -> None:
+        self._ids = OperationIds(load_forgotten(store))
+        self._next_position = self._ids.first_position
+
+    def step(self, store: StoreRows, count: float) -> bool:
+        """Read at least `count` more ids, and return whether none is left. Raises StoreBroken."""
+        with closing(store.operation_ids(self._next_position)) as rows:
+            for row in rows:
+                self._ids.add_all(*row)
+                self._next_position = row.positions[-1] + 1
+                count -= len(row.ids)
+                if count <= 0:
+                    return False
+        return True
+
+    def finish(self, store: StoreRows) -> OperationIds:
+        """Read the remaining ids, and return all. Raises StoreBroken."""
+        self.step(store, inf)
+        return self._ids
+
 
 class Deduplication:
     """The operations that a partition remembers, by operation id.
@@ -35,18 +65,19 @@ class Deduplication:
     applied one. `unwritten` has the answers that left no log entry, and exists only in the leader's memory.
     """
 
-    def __init__(self, store: StoreRows, in_flight: InFlightMaps, parent: Deduplication | None = None) -> None:
-        """Load the applied ids from the store, or copy them from `parent`, the partition that has just split.
+    def __init__(self, store: StoreRows, in_flight: InFlightMaps, known: KnownIds | None = None) -> None:
+        """Load the applied ids from the store, unless they are `known`, since millions of them would take seconds.
 
-        Reading millions of ids from the store would take seconds.
+        They are known if they were read beforehand, or from the partition that has just split, which is copied.
         """
         self._store = store
         self.in_flight: InFlight[int, Result | WritesCommand | PreparesCommand] = in_flight.new_map()
-        self.unwritten: UnwrittenAnswers = UnwrittenAnswers() if parent is None else parent.unwritten.copy()
-        self.applied: OperationIds = OperationIds(load_forgotten(store)) if parent is None else parent.applied.copy()
-        if parent is None:
-            for row in store.operation_ids(self.applied.first_position):
-                self.applied.add_all(*row)
+        self.unwritten: UnwrittenAnswers
+        self.applied: OperationIds
+        if isinstance(known, Deduplication):
+            self.unwritten, self.applied = known.unwritten.copy(), known.applied.copy()
+        else:
+            self.unwritten, self.applied = UnwrittenAnswers(), (known or IdReader(store)).finish(store)
 
     def earlier_answer(self, call: WriteCall, request_id: str, tag: int) -> Repeat | Answer | None:
         """Return the earlier answer if the call is a retry, or None if it must be evaluated.
@@ -120,6 +151,9 @@ class Deduplication:
         """
         self.in_flight.update(dict.fromkeys(operation_ids, (position, outcome)))
         self.in_flight.pop(0, None)  # id 0 means that a write has no id
+
+
+KnownIds: TypeAlias = Deduplication | IdReader
 
 
 def _ids_of(calls: Sequence[WriteCall]) -> list[int]:

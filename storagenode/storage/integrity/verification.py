@@ -9,8 +9,8 @@ from trizone.storagenode.storage.errors import StoreBroken
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Store
 
-STEP_ROWS: Final = 1024
-"""A few milliseconds."""
+STEP_ROWS: Final = 768
+"""About three milliseconds."""
 
 
 class Verification:
@@ -20,13 +20,13 @@ class Verification:
         self._store = store
         self._walk = store.begin_walk()
 
-    def step(self) -> bool:
-        """Check some more rows, and return whether all have passed. Raises CorruptItem, StoreBroken."""
+    def step(self, rows: int = STEP_ROWS) -> bool:
+        """Check so many more rows, and return whether all have passed. Raises CorruptItem, StoreBroken."""
         if self._walk.void:  # the file has grown, or a verified compact copy has replaced it
             self._walk = self._store.begin_walk()
         walk = self._walk
         if not walk.whole:
-            self._store.walk_slice(walk, STEP_ROWS)()
+            self._store.walk_slice(walk, rows)()
             walk.end()
         if walk.whole:
             require_intact(walk, self._store)

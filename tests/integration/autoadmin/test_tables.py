@@ -244,8 +244,8 @@ async def test_a_filled_index_stays_creating_for_the_activation_delay() -> None:
         node.filled_indexes = [index().table]
         await node.view.until(lambda topology: topology.tables[table.id].table.global_indexes != ())
         await node.report()
-    await until(lambda: index().status == "ACTIVE" or world.admin._control._index_delay.next_deadline < math.inf)
-    assert world.admin._control._index_delay.next_deadline == world.clock.now + 1.0
+    await until(lambda: index().status == "ACTIVE" or world.admin._control.index_delay.next_deadline < math.inf)
+    assert world.admin._control.index_delay.next_deadline == world.clock.now + 1.0
     assert (index().status, index().backfilling) == ("CREATING", True)
 
     world.clock.now += 1.0

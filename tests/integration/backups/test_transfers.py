@@ -271,23 +271,22 @@ def test_a_bulk_put_replaces_items_and_reports_errors(client, bucket):
 
 
 def test_jobs_follow_a_split_that_overtakes_a_call(archive, bucket, monkeypatch):
-    def split_first(method, operation, key):
+    def split_first(operation, key):
         """Split the partition of `key` after a job has planned its call."""
-        original = getattr(Executor, method)
+        original = Executor.call
 
-        async def overtaken(self, calls):
-            first = calls[0] if isinstance(calls, list) else calls
-            if type(first.operation).__name__ == operation and key not in split:
+        async def overtaken(self, call):
+            if type(call.operation).__name__ == operation and key not in split:
                 split.append(key)
                 await asyncio.to_thread(cluster.split, "splitting", key)
-            return await original(self, calls)
+            return await original(self, call)
 
-        monkeypatch.setattr(Executor, method, overtaken)
+        monkeypatch.setattr(Executor, "call", overtaken)
 
     split = []
     low, high = sorted(range(300), key=lambda number: partition_hash("N", str(number)))[20:60:20]
-    split_first("call_all", "Writes", high)
-    split_first("call", "Query", low)
+    split_first("Block", high)
+    split_first("Query", low)
     (bucket / "in").write_text(lines(range(300)))
     with Cluster(settings={"archive": archive.as_uri()}) as cluster:
         client = cluster.client()

@@ -171,6 +171,6 @@ def drop_queues_of_a_split_partition(self: IndexFeed, partitions: set[int], _rou
 )
 def test_a_broken_rule_of_splits_is_noticed(broken: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     # An older leader records steps that are not confirmed yet, so the children do not repeat them.
-    monkeypatch.setattr(Backfill, "step", lambda self, fill: self._feed.fill_step(fill))
+    monkeypatch.setattr(Backfill, "step", lambda self, fill, _: self._feed.fill_step(fill))
     monkeypatch.setattr(*broken)
     assert any(not split_world(seed, monkeypatch).is_right() for seed in range(300))

@@ -22,6 +22,7 @@ from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, NodePlace, Partition, ReplicaPlace, Topology
 from trizone.cluster.key_range import Split
 from trizone.cluster.requests.call import Call, PartitionSplitError
+from trizone.cluster.runtime.pace import TimeShare
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError, unavailable
@@ -158,7 +159,7 @@ class Propagator:
         self.topology = world.topology
         self.leader = leader
         self._world = world
-        self.loop = ReaderLoop(self.clock, list, self, lambda: None, lambda: False)
+        self.loop = ReaderLoop(self.clock, list, self, lambda: None, TimeShare(self.clock, lambda: False, 1.0))
         self.propagation = Propagation(self.loop, self.clock, self)
 
     def submit(self, call: Call, done: Callable[[storage_pb2.Reply | ApiError], None]) -> None:

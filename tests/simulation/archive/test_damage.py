@@ -20,9 +20,9 @@ from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of, read_latest
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.records import BACKUPS, ArchivedPeriod
+from trizone.cluster.blocks.loader import BlockLoader
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.objects.store import StoreUnavailableError
-from trizone.router.backups import restore_job
 from trizone.router.jobs import runner
 
 pytestmark = pytest.mark.extended
@@ -191,10 +191,8 @@ def test_a_restore_that_loses_an_item_fails_and_shows_in_the_status(monkeypatch,
     async def story(copy, _):
         await copy.note_moment()
         await copy.back_up()
-        write_all = restore_job.write_all
-        monkeypatch.setattr(
-            restore_job, "write_all", lambda context, table, writes: write_all(context, table, writes[1:])
-        )
+        store = BlockLoader._store
+        monkeypatch.setattr(BlockLoader, "_store", lambda loader, rows: store(loader, rows[1:]))
         if source == "backup":
             note = await restored(copy, *copy.backups.values())
         else:

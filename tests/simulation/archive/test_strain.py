@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -26,6 +27,7 @@ from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.manifest import TableManifest, TableSnapshot
 from trizone.cluster.archive.records import BACKUPS, Fork
 from trizone.cluster.objects.store import StoreFullError
+from trizone.cluster.settings import DEFAULT_ARCHIVE_BYTES_PER_SECOND
 from trizone.dynamo.errors import ApiError
 from trizone.router.backups.other_regions import OtherRegion
 
@@ -330,7 +332,8 @@ async def test_a_fork_finds_a_manifest_that_its_parent_retires_meanwhile():
 
 def test_a_table_that_has_lagged_long_enough_waits_for_no_turn():
     clock = SimpleNamespace(boottime=lambda: 0.0)
-    context = ArchiverContext(None, None, clock, SimpleNamespace(archive_bytes_per_second=1), dict)
+    calls = SimpleNamespace(nodes_have_clients=bool)
+    context = ArchiverContext(None, calls, clock, SimpleNamespace(archive_bytes_per_second=1), dict)
     waits = [context.book_upload(0) for _ in range(1_000)]
     assert (waits[0], waits[-1]) == (0, UPLOAD_WAIT_MAX_S)
     assert [context.book_upload(lag_s) for lag_s in (UPLOAD_WAIT_MAX_S - 2, UPLOAD_WAIT_MAX_S + 3)] == [2, 0]
@@ -390,3 +393,13 @@ def test_a_table_that_pauses_briefly_is_not_polled_like_an_idle_one(monkeypatch)
         assert took < 3
 
     run(story)
+
+
+@pytest.mark.parametrize(("limit", "sleeps"), [(DEFAULT_ARCHIVE_BYTES_PER_SECOND, False), (64 << 20, True)])
+def test_a_backup_of_an_idle_cluster_waits_for_a_rate_limit_only_if_the_user_has_set_one(limit, sleeps):
+    async def story(copy, _):
+        with patch.object(ArchiverContext, "pace", autospec=True, side_effect=ArchiverContext.pace) as paced:
+            await copy.back_up()
+        assert paced.called is sleeps
+
+    run(story, archive_bytes_per_second=limit)

@@ -19,6 +19,7 @@ from trizone.storagenode.log.errors import LogError
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.clock_history import FloorCommand
 from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.blocks import BlockCommand
 from trizone.storagenode.state.commands.indexes import IndexWriteCommand
 from trizone.storagenode.state.commands.regions import RegionalCommand
 from trizone.storagenode.state.commands.transaction_groups import CommitsCommand, PreparesCommand
@@ -317,6 +318,8 @@ def _logged_writes(entries: tuple[Entry, ...], stamps: _Stamps) -> Iterator[tupl
                 yield command.key, command.stored, entry.position
             case IndexWriteCommand() | RegionalCommand() as command:
                 yield from ((row.key, row.stored, entry.position) for row in command.rows)
+            case BlockCommand() as command:
+                yield from ((*row, entry.position) for row in zip(command.keys, command.stored, strict=True))
             case WritesCommand() as command:
                 yield from ((key, stored, entry.position) for key, stored, _ in command.rows)
             case PrepareCommand() | PreparesCommand() as command:

@@ -33,6 +33,7 @@ from tests.support.simulated.process import Process
 from tests.support.simulated.stores import MemoryStores
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.service import AutoAdmin
+from trizone.cluster.blocks.scratch import Scratch
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.dynamo.errors import ApiError
@@ -383,6 +384,7 @@ class RouterMember(Member):
         self.on_start: Callable[[Router], None] = lambda _: None
         """Called in each life, as part of the process."""
         self._awaited: dict[asyncio.Future[HttpResponse], None] = {}
+        self.disk = SimulatedDisk()
         self._settings = RouterSettings(
             cluster_id=CLUSTER_ID,
             region=cluster.place.region,
@@ -396,9 +398,9 @@ class RouterMember(Member):
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
         storage, unlock = self._cluster.storage, self._cluster.keys.unlock(self.name)
-        self.router = Router(
-            self._settings, transport, self.agreed_clock, self.seeded(), storage=storage, unlock=unlock
-        )
+        parts = self._settings, transport, self.agreed_clock, self.seeded()
+        scratch = Scratch(self.disk, ".", SimulatedExecutor(Random(self.lives)), SeededRandom(self.lives), 0)
+        self.router = Router(*parts, storage=storage, unlock=unlock, scratch=scratch)
         process.start(self._live(self.router))
 
     async def _live(self, router: Router) -> None:

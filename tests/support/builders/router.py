@@ -15,6 +15,7 @@ from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
 from trizone.cluster.objects.storage import ConfiguredStorage
 from trizone.cluster.requests.executor import CallRunner, Executor
 from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.pace import JobSteps, TimeShare
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.strict import rules_in_force
@@ -88,4 +89,10 @@ def request_context(
 
 def job_context(context: RequestContext) -> JobContext:
     """Build the context that the same router gives to its jobs."""
-    return JobContext(context.catalog, context.executor, context.storage, context.clock, context.random, context.unlock)
+    parts = context.catalog, context.executor, context.storage, context.clock, context.random, context.unlock
+    return JobContext(*parts, MemoryTransport(MemoryNetwork()), unhindered_steps().share)
+
+
+def unhindered_steps() -> JobSteps:
+    """Build the steps of a job that never meets a client."""
+    return JobSteps(TimeShare(ManualClock(), lambda: False, 1.0))

@@ -12,6 +12,7 @@ from random import Random
 import pytest
 from amazon.ion import simpleion
 
+from tests.support.builders.router import unhindered_steps
 from tests.support.simulated.objects import MemoryObjectStore
 from tests.unit.formats.samples import ITEM, JSON, LINE, read
 from trizone.dynamo.values import canonical_item, dump
@@ -130,7 +131,7 @@ def test_a_damaged_file_gives_rows_or_errors(kind):
 async def test_a_large_object_is_read_in_ranges():
     store = MemoryObjectStore()
     await store.put("big", b"id,text\n" + b"".join(b"%d,%b\n" % (n, b"x" * 300_000) for n in range(50)))
-    source = ObjectRows(store, await anext(store.list()))
+    source = ObjectRows(store, await anext(store.list()), unhindered_steps())
     rows = [(index, row.item["id"]["S"]) async for index, row in source.rows(ReadOptions(format="CSV"), skip=3)]
     assert rows == [(n, str(n)) for n in range(3, 50)]
 

@@ -12,6 +12,7 @@ from random import Random
 import pytest
 from amazon.ion import simpleion
 
+from tests.support.builders.router import unhindered_steps
 from tests.support.simulated.objects import MemoryObjectStore
 from tests.unit.formats.samples import ITEM, JSON, LINE, read
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size
@@ -225,7 +226,7 @@ def test_zstd_frames_are_bounded_for_each_record_and_not_for_the_file(monkeypatc
 async def test_other_requests_get_a_turn_after_each_row_that_nobody_sees(line, skip):
     store, turns = MemoryObjectStore(), []
     await store.put("rows", gzip.compress(line * 10))
-    source = ObjectRows(store, await anext(store.list()))
+    source = ObjectRows(store, await anext(store.list()), unhindered_steps())
 
     def turn() -> None:
         turns.append(asyncio.get_running_loop().call_soon(turn))

@@ -14,6 +14,7 @@ from random import Random
 import pytest
 from amazon.ion import simpleion
 
+from tests.support.builders.router import unhindered_steps
 from tests.support.samples import packed_files as samples
 from tests.support.samples.packed_files import FILES, ITEMS, flipped, gzipped, json_lines, tar_of, zip_of
 from tests.support.simulated.objects import MemoryObjectStore
@@ -97,7 +98,7 @@ async def object_items(key, content, compression, skip=0):
     store, options = MemoryObjectStore(), ReadOptions(format="DYNAMODB_JSON", compression=compression)
     await store.put(key, content)
     (info,) = await list_objects(store, "")
-    rows = [row async for _, row in object_rows.ObjectRows(store, info).rows(options, skip)]
+    rows = [row async for _, row in object_rows.ObjectRows(store, info, unhindered_steps()).rows(options, skip)]
     return [row.item for row in rows if not row.error], sum(bool(row.error) for row in rows)
 
 

@@ -34,6 +34,7 @@ NodeOperation: TypeAlias = (
     | storage_pb2.Digest
     | storage_pb2.ReadRange
     | storage_pb2.Evaluate
+    | storage_pb2.Block
 )
 
 

@@ -45,6 +45,7 @@ from trizone.cluster.requests.routing import (
 from trizone.cluster.requests.stale_replicas import with_staleness
 from trizone.cluster.requests.trails import NOTED_CALL_S, AttemptOutcome, CallTrails, refusal_outcome
 from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.pace import ClientActivity
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError, corrupt, overloaded, unavailable
 
@@ -123,6 +124,7 @@ class Executor:
         self._silence = silence
         self._outstanding_max = outstanding_max
         self.clients = ClientDeadlines()
+        self.nodes_have_clients = ClientActivity(clock)
         self.retries = RetryBudget()
         self.trails = CallTrails()
         self._routes = Routes()
@@ -303,6 +305,8 @@ class Executor:
     def _replied(self, lane: Lane, batch: storage_pb2.ReplyBatch) -> None:
         """Match a batch of replies to the lane's requests, and finish each request or handle its refusal."""
         self._routes.heard(lane.node)
+        if batch.has_clients:
+            self.nodes_have_clients.note()
         pop = lane.unanswered.pop
         answered: list[tuple[PendingRequest | None, storage_pb2.Reply]] = []
         for reply in batch.replies[:]:

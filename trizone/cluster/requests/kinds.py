@@ -83,6 +83,10 @@ def _row_keys(operation: pb.IndexWrite | pb.RegionalWrite) -> Sequence[bytes]:
     return [row.key for row in operation.rows[:]]
 
 
+def _outer_keys(block: pb.Block) -> Sequence[bytes]:
+    return (block.first_key, block.last_key) if block.first_key else ()
+
+
 def _keys_of_all(calls: Iterable[pb.Prepare | pb.Finish]) -> Sequence[bytes]:
     return [key for call in calls for key in call.keys[:]]
 
@@ -116,7 +120,7 @@ BY_TYPE: Final[dict[type, Kind]] = {
         may_be_held=lambda writes: writes.atomic,  # a batch already carries many writes
         # A journal sets `adds_no_items` on its votes, barriers and deletes.
         needs_no_space=lambda writes: writes.adds_no_items or _only_deletes(writes),
-        is_bulk=lambda writes: writes.unmetered,  # imports and restores
+        is_bulk=lambda writes: writes.unmetered,  # bulk puts, and loads below the feature level SORTED_BLOCKS
     ),
     pb.Batch: Kind("batch", _keys, needs_no_space=lambda batch: not any(batch.items)),  # an empty item is a delete
     pb.Transact: Kind("transact", _action_keys),
@@ -128,6 +132,7 @@ BY_TYPE: Final[dict[type, Kind]] = {
     pb.Commits: Kind(
         "commits", lambda group: _keys_of_all(group.commits[:]), ends_transaction=True, needs_no_space=_always
     ),
+    pb.Block: Kind("block", _outer_keys, needs_no_space=lambda block: not block.first_key, is_bulk=_always),
     pb.IndexWrite: Kind("index_write", _row_keys),
     # The journal's copy is on this region's disks already, and deletes that free space may follow it.
     pb.RegionalWrite: Kind("regional_write", _row_keys, needs_no_space=lambda write: write.from_journal),

@@ -36,6 +36,17 @@ class InlineExecutor:
         """No call is running."""
 
 
+class LoopThreads:
+    """Runs functions in the event loop's own threads, which start when they are first needed."""
+
+    async def run(self, function: Callable[[], T]) -> T:
+        """Run `function` in a thread."""
+        return await asyncio.to_thread(function)
+
+    def close(self) -> None:
+        """The threads end with their loop."""
+
+
 class ThreadExecutor:
     """Runs blocking functions in a pool of threads. One thread gives strict order.
 

@@ -1,7 +1,12 @@
-"""Rate-limits copying, sending and restoring snapshots, so that they do not delay flushes and requests."""
+"""Keeps background work from delaying clients' requests.
+
+Every job yields through a `TimeShare`: it works in short steps, and while clients are active it rests between them.
+`Pace` enforces the rate limits that settings name. Rebuilds and repairs follow only those, since they restore safety.
+"""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
@@ -16,6 +21,14 @@ BUSY_EVENTS: Final = 20
 SAMPLE_INTERVAL_S: Final = 0.25
 PEER_LOAD_S: Final = 5.0
 """How long the load of a peer counts as one's own."""
+CLIENTS_LINGER_S: Final = 1.5
+"""How long after their last sign clients count as active."""
+REST_MAX_S: Final = 0.25
+"""Every job makes progress, also after a step that only seemed long because the operating system interrupted it."""
+REST_MIN_S: Final = 0.001
+"""A shorter rest is put off until more has added up, because the event loop's timers cannot resolve it."""
+STEP_DIVISOR: Final = 4
+"""Beside clients, steps are this many times smaller."""
 
 
 class LoadDetector:
@@ -37,6 +50,75 @@ class LoadDetector:
             self._busy = events - self._seen > self._per_second * passed
             self._seen, self._seen_at = events, now
         return self._busy
+
+
+class ClientActivity:
+    """Tells whether any client has been active lately. `counter` rises with the requests that this process sees."""
+
+    def __init__(self, clock: Clock, counter: Callable[[], float] = lambda: 0) -> None:
+        self._clock = clock
+        self._counter = counter
+        self._count = 0.0
+        self._counted_at = float("-inf")
+        self._active_until = float("-inf")
+
+    def __call__(self) -> bool:
+        """Return whether there was a sign of clients in the last `CLIENTS_LINGER_S`."""
+        now = self._clock.boottime()
+        if (passed := now - self._counted_at) >= SAMPLE_INTERVAL_S:
+            count = self._counter()
+            if count != self._count and passed <= CLIENTS_LINGER_S:  # an older count does not say when it rose
+                self.note()
+            self._count, self._counted_at = count, now
+        return now < self._active_until
+
+    def note(self) -> None:
+        """Record a sign of clients, such as another process's word."""
+        self._active_until = self._clock.boottime() + CLIENTS_LINGER_S
+
+
+class TimeShare:
+    """Limits background work to `share` of the time while `has_clients()`, and not at all otherwise."""
+
+    def __init__(self, clock: Clock, has_clients: Callable[[], bool], share: float) -> None:
+        self.clock = clock
+        self.has_clients = has_clients
+        self._share = share
+        self._rests_until = float("-inf")
+
+    def step_size(self, alone: int) -> int:
+        """Return the rows or bytes for the next step of work that takes `alone` of them when nobody is delayed."""
+        return max(1, alone // STEP_DIVISOR) if self.has_clients() else alone
+
+    def record(self, began: float, ended: float) -> None:
+        """Count a step of work, which postpones the next one."""
+        if self.has_clients():
+            due = max(self._rests_until, began) + (ended - began) / self._share
+            self._rests_until = min(due, ended + REST_MAX_S)
+
+    def rest_s(self, now: float) -> float:
+        """Return how long the next step must wait."""
+        seconds = self._rests_until - now
+        return seconds if seconds >= REST_MIN_S and self.has_clients() else 0.0
+
+
+class JobSteps:
+    """Divides the work of one task into steps, which count against a share that other tasks may use too."""
+
+    def __init__(self, share: TimeShare) -> None:
+        self.share = share
+        self.begin()
+
+    def begin(self) -> None:
+        """Begin the step now. Call it after waiting for a disk or another process, which is no work."""
+        self._began = self.share.clock.boottime()
+
+    async def rest(self) -> None:
+        """End the step, let other tasks run for at least one turn of the event loop, and begin the next."""
+        now = self.share.clock.boottime()
+        self.share.record(self._began, now)
+        await asyncio.sleep(self.share.rest_s(now))
+        self.begin()
 
 
 class Pace:

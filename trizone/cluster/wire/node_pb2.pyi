@@ -236,3 +236,17 @@ class CatalogRequest(_message.Message):
     epoch: int
     version: int
     def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ...) -> None: ...
+
+class VerifyRequest(_message.Message):
+    __slots__ = ("cluster_id", "partition")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    partition: int
+    def __init__(self, cluster_id: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
+
+class VerifyReply(_message.Message):
+    __slots__ = ("has_ended",)
+    HAS_ENDED_FIELD_NUMBER: _ClassVar[int]
+    has_ended: bool
+    def __init__(self, has_ended: bool = ...) -> None: ...

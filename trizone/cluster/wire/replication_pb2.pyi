@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PeerFrame(_message.Message):
-    __slots__ = ("cluster_id", "from_node", "to_node", "from_incarnation", "to_incarnation", "short_of_space", "vitals", "stamp", "appends", "appended", "votes", "beat", "beat_reply", "roll_call")
+    __slots__ = ("cluster_id", "from_node", "to_node", "from_incarnation", "to_incarnation", "short_of_space", "vitals", "has_clients", "stamp", "appends", "appended", "votes", "beat", "beat_reply", "roll_call")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_FIELD_NUMBER: _ClassVar[int]
@@ -16,6 +16,7 @@ class PeerFrame(_message.Message):
     TO_INCARNATION_FIELD_NUMBER: _ClassVar[int]
     SHORT_OF_SPACE_FIELD_NUMBER: _ClassVar[int]
     VITALS_FIELD_NUMBER: _ClassVar[int]
+    HAS_CLIENTS_FIELD_NUMBER: _ClassVar[int]
     STAMP_FIELD_NUMBER: _ClassVar[int]
     APPENDS_FIELD_NUMBER: _ClassVar[int]
     APPENDED_FIELD_NUMBER: _ClassVar[int]
@@ -30,6 +31,7 @@ class PeerFrame(_message.Message):
     to_incarnation: int
     short_of_space: bool
     vitals: Vitals
+    has_clients: bool
     stamp: bytes
     appends: AppendBatch
     appended: AppendBatchReply
@@ -37,7 +39,7 @@ class PeerFrame(_message.Message):
     beat: Beat
     beat_reply: BeatReply
     roll_call: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: bool = ..., vitals: _Optional[_Union[Vitals, _Mapping]] = ..., stamp: _Optional[bytes] = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ..., roll_call: bool = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: bool = ..., vitals: _Optional[_Union[Vitals, _Mapping]] = ..., has_clients: bool = ..., stamp: _Optional[bytes] = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ..., roll_call: bool = ...) -> None: ...
 
 class Vitals(_message.Message):
     __slots__ = ("disk_s", "round_trip_s", "late_share", "asks", "outlier_s", "impairment")

@@ -57,7 +57,7 @@ class WriteGroup(_message.Message):
     def __init__(self, first_id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., operation_ids: _Optional[_Iterable[int]] = ..., request_ids: _Optional[_Iterable[str]] = ..., keys: _Optional[_Iterable[bytes]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., updates: _Optional[_Iterable[_Union[Update, _Mapping]]] = ...) -> None: ...
 
 class Request(_message.Message):
-    __slots__ = ("id", "partition", "table", "epoch", "schema_version", "deadline_ms", "operation_id", "request_id", "count", "brief", "tags", "get", "put", "update", "delete", "query", "statistics", "index_write", "read_stream", "transact", "prepare", "finish", "transact_get", "batch", "writes", "prepares", "commits", "regional_write", "read_changes", "read_region", "drop_tombstones", "digest", "read_range", "evaluate")
+    __slots__ = ("id", "partition", "table", "epoch", "schema_version", "deadline_ms", "operation_id", "request_id", "count", "brief", "tags", "get", "put", "update", "delete", "query", "statistics", "index_write", "read_stream", "transact", "prepare", "finish", "transact_get", "batch", "writes", "prepares", "commits", "regional_write", "read_changes", "read_region", "drop_tombstones", "digest", "read_range", "evaluate", "block")
     ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
@@ -92,6 +92,7 @@ class Request(_message.Message):
     DIGEST_FIELD_NUMBER: _ClassVar[int]
     READ_RANGE_FIELD_NUMBER: _ClassVar[int]
     EVALUATE_FIELD_NUMBER: _ClassVar[int]
+    BLOCK_FIELD_NUMBER: _ClassVar[int]
     id: int
     partition: int
     table: int
@@ -126,7 +127,8 @@ class Request(_message.Message):
     digest: Digest
     read_range: ReadRange
     evaluate: Evaluate
-    def __init__(self, id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., operation_id: _Optional[int] = ..., request_id: _Optional[str] = ..., count: _Optional[int] = ..., brief: bool = ..., tags: _Optional[_Iterable[int]] = ..., get: _Optional[_Union[Get, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., delete: _Optional[_Union[Delete, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., statistics: _Optional[_Union[Statistics, _Mapping]] = ..., index_write: _Optional[_Union[IndexWrite, _Mapping]] = ..., read_stream: _Optional[_Union[ReadStream, _Mapping]] = ..., transact: _Optional[_Union[Transact, _Mapping]] = ..., prepare: _Optional[_Union[Prepare, _Mapping]] = ..., finish: _Optional[_Union[Finish, _Mapping]] = ..., transact_get: _Optional[_Union[TransactGet, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., writes: _Optional[_Union[Writes, _Mapping]] = ..., prepares: _Optional[_Union[Prepares, _Mapping]] = ..., commits: _Optional[_Union[Commits, _Mapping]] = ..., regional_write: _Optional[_Union[RegionalWrite, _Mapping]] = ..., read_changes: _Optional[_Union[ReadChanges, _Mapping]] = ..., read_region: _Optional[_Union[ReadRegion, _Mapping]] = ..., drop_tombstones: _Optional[_Union[DropTombstones, _Mapping]] = ..., digest: _Optional[_Union[Digest, _Mapping]] = ..., read_range: _Optional[_Union[ReadRange, _Mapping]] = ..., evaluate: _Optional[_Union[Evaluate, _Mapping]] = ...) -> None: ...
+    block: Block
+    def __init__(self, id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., operation_id: _Optional[int] = ..., request_id: _Optional[str] = ..., count: _Optional[int] = ..., brief: bool = ..., tags: _Optional[_Iterable[int]] = ..., get: _Optional[_Union[Get, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., delete: _Optional[_Union[Delete, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., statistics: _Optional[_Union[Statistics, _Mapping]] = ..., index_write: _Optional[_Union[IndexWrite, _Mapping]] = ..., read_stream: _Optional[_Union[ReadStream, _Mapping]] = ..., transact: _Optional[_Union[Transact, _Mapping]] = ..., prepare: _Optional[_Union[Prepare, _Mapping]] = ..., finish: _Optional[_Union[Finish, _Mapping]] = ..., transact_get: _Optional[_Union[TransactGet, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., writes: _Optional[_Union[Writes, _Mapping]] = ..., prepares: _Optional[_Union[Prepares, _Mapping]] = ..., commits: _Optional[_Union[Commits, _Mapping]] = ..., regional_write: _Optional[_Union[RegionalWrite, _Mapping]] = ..., read_changes: _Optional[_Union[ReadChanges, _Mapping]] = ..., read_region: _Optional[_Union[ReadRegion, _Mapping]] = ..., drop_tombstones: _Optional[_Union[DropTombstones, _Mapping]] = ..., digest: _Optional[_Union[Digest, _Mapping]] = ..., read_range: _Optional[_Union[ReadRange, _Mapping]] = ..., evaluate: _Optional[_Union[Evaluate, _Mapping]] = ..., block: _Optional[_Union[Block, _Mapping]] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ("tree", "values", "return_old")
@@ -369,6 +371,20 @@ class IndexRow(_message.Message):
     position: int
     def __init__(self, key: _Optional[bytes] = ..., stored: _Optional[bytes] = ..., position: _Optional[int] = ...) -> None: ...
 
+class Block(_message.Message):
+    __slots__ = ("rows", "first_key", "last_key", "source", "fence")
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    FIRST_KEY_FIELD_NUMBER: _ClassVar[int]
+    LAST_KEY_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    FENCE_FIELD_NUMBER: _ClassVar[int]
+    rows: bytes
+    first_key: bytes
+    last_key: bytes
+    source: int
+    fence: int
+    def __init__(self, rows: _Optional[bytes] = ..., first_key: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., source: _Optional[int] = ..., fence: _Optional[int] = ...) -> None: ...
+
 class ReadStream(_message.Message):
     __slots__ = ("label", "position", "number", "limit", "max_bytes", "since_ms", "shard", "list_shards", "expect_active", "wait_ms", "with_last_records")
     LABEL_FIELD_NUMBER: _ClassVar[int]
@@ -610,12 +626,14 @@ class ReadRange(_message.Message):
     def __init__(self, low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., after: _Optional[bytes] = ..., tombstones: bool = ...) -> None: ...
 
 class ReplyBatch(_message.Message):
-    __slots__ = ("replies", "working")
+    __slots__ = ("replies", "working", "has_clients")
     REPLIES_FIELD_NUMBER: _ClassVar[int]
     WORKING_FIELD_NUMBER: _ClassVar[int]
+    HAS_CLIENTS_FIELD_NUMBER: _ClassVar[int]
     replies: _containers.RepeatedCompositeFieldContainer[Reply]
     working: bool
-    def __init__(self, replies: _Optional[_Iterable[_Union[Reply, _Mapping]]] = ..., working: bool = ...) -> None: ...
+    has_clients: bool
+    def __init__(self, replies: _Optional[_Iterable[_Union[Reply, _Mapping]]] = ..., working: bool = ..., has_clients: bool = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("id", "node_ms", "count", "item", "write", "query", "failure", "refusal", "statistics", "stream", "transact", "transact_get", "changes", "region", "digest", "range")
@@ -664,7 +682,7 @@ class ItemReply(_message.Message):
     def __init__(self, item: _Optional[bytes] = ..., size: _Optional[int] = ..., charged_size: _Optional[int] = ...) -> None: ...
 
 class WriteReply(_message.Message):
-    __slots__ = ("attributes", "old_size", "new_size", "local_index_units", "collection_size", "global_index_units", "vector_index_bytes", "charged_size", "taken", "won", "lost", "dropped", "more")
+    __slots__ = ("attributes", "old_size", "new_size", "local_index_units", "collection_size", "global_index_units", "vector_index_bytes", "charged_size", "taken", "won", "lost", "dropped", "more", "is_fenced")
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     OLD_SIZE_FIELD_NUMBER: _ClassVar[int]
     NEW_SIZE_FIELD_NUMBER: _ClassVar[int]
@@ -678,6 +696,7 @@ class WriteReply(_message.Message):
     LOST_FIELD_NUMBER: _ClassVar[int]
     DROPPED_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
+    IS_FENCED_FIELD_NUMBER: _ClassVar[int]
     attributes: bytes
     old_size: int
     new_size: int
@@ -691,7 +710,8 @@ class WriteReply(_message.Message):
     lost: int
     dropped: int
     more: bool
-    def __init__(self, attributes: _Optional[bytes] = ..., old_size: _Optional[int] = ..., new_size: _Optional[int] = ..., local_index_units: _Optional[_Iterable[int]] = ..., collection_size: _Optional[int] = ..., global_index_units: _Optional[_Iterable[int]] = ..., vector_index_bytes: _Optional[_Iterable[int]] = ..., charged_size: _Optional[int] = ..., taken: _Optional[int] = ..., won: _Optional[int] = ..., lost: _Optional[int] = ..., dropped: _Optional[int] = ..., more: bool = ...) -> None: ...
+    is_fenced: bool
+    def __init__(self, attributes: _Optional[bytes] = ..., old_size: _Optional[int] = ..., new_size: _Optional[int] = ..., local_index_units: _Optional[_Iterable[int]] = ..., collection_size: _Optional[int] = ..., global_index_units: _Optional[_Iterable[int]] = ..., vector_index_bytes: _Optional[_Iterable[int]] = ..., charged_size: _Optional[int] = ..., taken: _Optional[int] = ..., won: _Optional[int] = ..., lost: _Optional[int] = ..., dropped: _Optional[int] = ..., more: bool = ..., is_fenced: bool = ...) -> None: ...
 
 class ChangesReply(_message.Message):
     __slots__ = ("rows", "next", "cut_off", "busy", "filled", "cursor", "more", "read_ms")

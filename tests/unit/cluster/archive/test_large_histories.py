@@ -8,9 +8,10 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from tests.support.builders.router import unhindered_steps
 from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.autoadmin.archive.snapshot import ROUNDS, SnapshotCopy
+from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.cluster.archive import history
 from trizone.cluster.archive.encoding import ArchiveDamagedError, RunBuilder
 from trizone.cluster.archive.folder import TableFolder
@@ -100,16 +101,22 @@ def test_a_range_stays_bounded_and_grows_only_where_runs_overlap(keys, blocks_ma
     assert held <= blocks_max * ROWS_PER_BLOCK
 
 
-def test_a_snapshot_of_small_items_verifies_a_partition_only_a_few_times(monkeypatch):
-    items, verified_at, sent = 90, [], 0
+@pytest.mark.parametrize("reads_per_leader", [1000, 50])
+def test_a_snapshot_verifies_a_partition_once_and_more_often_where_leaders_change(reads_per_leader, monkeypatch):
+    items, verified_at, sent, reads = 90, [], 0, count()
 
     async def read_partition(_calls, _partition, request):
         nonlocal sent
+        read = next(reads)
+        assert read < 1000, "the snapshot makes no progress"
+        epoch = read // reads_per_leader
         if request.verify:
             verified_at.append(sent)
-            return StatisticsReply(items=items, size=5 * items)
-        key = bytes([sent := sent + 1])
+            return StatisticsReply(items=items, size=5 * items, archive=ArchiveRows(epoch=epoch))
+        sent = request.items_from[0] + 1
+        key = bytes([sent])
         rows = ArchiveRows(rows=msgspec.msgpack.encode([(key, bytes(50))]), last_key=key, more=sent < items)
+        rows.epoch = epoch
         return StatisticsReply(items=items, size=5 * items, archive=rows)
 
     async def ignore(*_, **__):
@@ -118,11 +125,13 @@ def test_a_snapshot_of_small_items_verifies_a_partition_only_a_few_times(monkeyp
     async def copy():
         topology = SimpleNamespace(partition_for=lambda *_: SimpleNamespace(id=1, high=ALL_KEYS.high))
         writer = SimpleNamespace(saved=TableManifest(), folder=SimpleNamespace(table=1), put_run=ignore)
-        snapshot = SnapshotCopy(writer, SimpleNamespace(calls=SimpleNamespace(topology=topology), pace=ignore))
+        calls, share = SimpleNamespace(topology=topology), unhindered_steps().share
+        snapshot = SnapshotCopy(writer, SimpleNamespace(calls=calls, pace_backup=ignore, share=share))
         while not snapshot.is_read:
             await snapshot.step()
 
     monkeypatch.setattr("trizone.autoadmin.archive.snapshot.read_partition", read_partition)
     monkeypatch.setattr("trizone.cluster.archive.manifest.RUN_BYTES", 200)
     run_virtual(copy())
-    assert verified_at == [items * (number + 1) // ROUNDS for number in range(ROUNDS)]
+    assert len(verified_at) == 1 if reads_per_leader > items else len(verified_at) >= 3
+    assert verified_at[-1] == items

@@ -151,15 +151,15 @@ def test_entries_gather_for_longer_unless_they_are_large_or_awaited_or_space_is_
     size, ample_space, feeds, applies
 ):
     async def applies_in_a_second():
-        batches, applier = [], Applier(lambda: ample_space)
+        moments, applier = set(), Applier(lambda: ample_space)
         hosted = LoneNode().leader(4, global_table(EAST, WEST)[EAST] if feeds else TABLE)
-        hosted.partition.observers.append(batches.append)
+        hosted.partition.observers.append(lambda _: moments.add(asyncio.get_running_loop().time()))
         running = asyncio.create_task(applier.run())
         for _ in range(101):
             _queue_write(hosted, size)
             applier.later(hosted)
             await asyncio.sleep(0.01)
         running.cancel()
-        return len(batches)
+        return len(moments)
 
     assert run_virtual(applies_in_a_second()) == applies

@@ -8,6 +8,7 @@ from math import inf
 import pytest
 
 from tests.support.simulated.virtual_loop import run_virtual
+from trizone.cluster.runtime.pace import CLIENTS_LINGER_S
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.storagenode.serving.backlog import LONG_READS_AT_ONCE, Backlog, QueuedRequest
 from trizone.storagenode.serving.load import BACKGROUND_SHARE, WAITING_BYTES_MAX, ServingLoad
@@ -28,6 +29,7 @@ class Node:
         def step():
             self.steps.append(name)
             self._worked += STEP_S
+            self.load.client_seconds += STEP_S * (name == "client")
             return self.steps.count(name) == steps
 
         waiting = QueuedRequest(name, step, lambda: self.given_up.append(name), until, size, cancellable, **options)
@@ -131,7 +133,7 @@ async def test_background_work_keeps_its_share_beside_clients_and_has_all_withou
     assert node.steps[1_000:last_client].count("export") / (last_client - 1_000) == pytest.approx(
         BACKGROUND_SHARE, rel=0.2
     )
-    assert node.boottime() < 4_000 * STEP_S + 0.7
+    assert node.boottime() < 4_000 * STEP_S + CLIENTS_LINGER_S + 0.5
 
 
 @virtual

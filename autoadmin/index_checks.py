@@ -1,0 +1,40 @@
+"""Keeps a backfilled index CREATING until the storage nodes have verified its stores."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+from trizone.autoadmin.executor import Control
+from trizone.cluster.blocks import store_checks
+from trizone.cluster.features import Feature
+from trizone.cluster.net.transport import Transport
+from trizone.cluster.runtime.tasks import Tasks
+
+
+class IndexChecks:
+    """The verifications of this member. They are not stored: a new leader repeats them."""
+
+    def __init__(self, control: Control, transport: Transport, tasks: Tasks) -> None:
+        self._control = control
+        self._transport = transport
+        self._tasks = tasks
+        self._checks: dict[int, asyncio.Task[None]] = {}  # by the id of the index's table
+
+    def verified(self, indexes: frozenset[int]) -> frozenset[int]:
+        """Return those of these backfilled indexes that may become ACTIVE, and have the others verified."""
+        self._checks = {id_: check for id_, check in self._checks.items() if id_ in indexes or not check.done()}
+        for index in sorted(indexes - self._checks.keys()):
+            if self._may_have_blocks(index):
+                verify = partial(store_checks.verify_stores, self._transport, lambda: self._control.topology, index)
+                self._checks[index] = self._tasks.restarting("index_check", verify)
+                self._checks[index].add_done_callback(lambda _: self._control.plan_soon())
+        return frozenset(index for index in indexes if index not in self._checks or self._checks[index].done())
+
+    def _may_have_blocks(self, index: int) -> bool:
+        """Judge by the size of the index's base table, since the reports of its own partitions lag."""
+        topology, view = self._control.topology, self._control.view
+        if (table := topology.table(index)) is None or not topology.enabled(Feature.SORTED_BLOCKS):
+            return False
+        reports = map(view.leader_report, topology.partitions_of(table.index_of))
+        return sum(report.size for report in reports if report is not None) >= store_checks.CHECKED_BYTES_MIN

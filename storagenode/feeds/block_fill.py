@@ -1,0 +1,256 @@
+"""Backfills a global index from one large partition with sorted blocks, instead of with touches.
+
+It works in *rounds*, each of which covers the next part of the items:
+
+1. It stops reading changes, and logs a TOUCH entry that opens the round. The entry's position gives the round's fence.
+2. It reads the items, sorts their index rows, and sends them as blocks.
+3. It raises the fence on every partition of the index, so that no block of the round can arrive any more.
+4. It lets the changes flow again. They correct each row whose item was written after it had been read.
+5. It verifies the store, which may have hidden items, and then logs how far the round came.
+
+A new leader that finds a round open begins with step 3, and so does the leader of a partition that has split.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from contextlib import closing
+from typing import Final
+
+from trizone.cluster.blocks.loader import BlockLoader, FencedError
+from trizone.cluster.blocks.rows import BlockRow
+from trizone.cluster.blocks.scratch import Scratch
+from trizone.cluster.blocks.sorter import Sorter, discarding
+from trizone.cluster.features import Feature
+from trizone.cluster.requests.call import StalePlanError
+from trizone.cluster.requests.executor import CallRunner
+from trizone.cluster.runtime.pace import JobSteps, TimeShare
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.dynamo.backoff import Backoff
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.indexes import IndexProjection
+from trizone.dynamo.keys import next_key
+from trizone.dynamo.table import Table
+from trizone.storagenode.feeds.feed import Feed
+from trizone.storagenode.feeds.index_feed import image_of
+from trizone.storagenode.state.changes.readers import Fill
+from trizone.storagenode.state.commands.indexes import encode_touch
+from trizone.storagenode.storage.errors import DAMAGE, StoreError
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
+
+ITEMS_MIN = 1024
+"""A partition with fewer items is backfilled by touches, which need fewer messages."""
+ROUNDS, ROUNDS_MAX = 2, 32
+"""Each round costs a walk over the store. A failure loses the open round, and makes the next ones half as large."""
+HELD_ENTRIES_MAX = 100_000
+"""A round ends early once the changes of so many entries wait for it, since they take space."""
+READ_ROWS, READ_BYTES = 192, 512 << 10
+"""The bounds of one step of reading."""
+ROUNDS_AT_ONCE: Final = 3
+"""Of a node. Each has a sorter's memory."""
+PAUSE_MIN_S, PAUSE_MAX_S = 0.1, 5.0
+POLL_INTERVAL_S: Final = 0.005
+
+_log = logging.getLogger(__name__)
+
+
+class _RoundLostError(Exception):
+    """The replica has stopped serving, was sealed, or has another state."""
+
+
+class BlockFills:
+    """What the block fills of a node share."""
+
+    def __init__(self, calls: CallRunner, tasks: Tasks, share: TimeShare, scratch: Scratch) -> None:
+        self.calls = calls
+        self.tasks = tasks
+        self.share = share
+        self.scratch = scratch
+        self.turns = asyncio.Semaphore(ROUNDS_AT_ONCE)
+
+
+class BlockFill:
+    """The part of one `Feed` that sends blocks. `wake` has the feed read and send its changes."""
+
+    def __init__(self, shared: BlockFills, feed: Feed, projection: IndexProjection, wake: Callable[[], None]) -> None:
+        self.holds_changes = False
+        """Whether the feed must not read changes, because a block could still overwrite them."""
+        self.through = b""
+        """The last row key that was read."""
+        self._shared = shared
+        self._feed = feed
+        self._hosted = feed.hosted
+        self._projection = projection
+        self._index_table = projection.index.table
+        self._wake = wake
+        self._epoch = feed.hosted.replica.epoch
+        self._machine = feed.hosted.partition
+        self._scratch: Scratch | None = shared.scratch
+        self._rounds = ROUNDS
+        self._has_decided = False
+        self._task: asyncio.Task[None] | None = None
+        if (fill := feed.reader.fill) is not None and fill.is_loading:
+            self.holds_changes = True
+            self._task = shared.tasks.essential(self._close_round(fill.position))
+
+    def takes_over(self) -> bool:
+        """Return whether the backfill must take no step by touches now. The first call may begin to send blocks."""
+        if self._task is not None and not self._task.done():
+            return True
+        if self._has_decided:
+            return False
+        self._has_decided = True
+        is_large = self._hosted.partition.applied.items >= ITEMS_MIN
+        if is_large and self._shared.calls.topology.enabled(Feature.SORTED_BLOCKS):
+            self._task = self._shared.tasks.essential(self._run())
+            return True
+        return False
+
+    def close(self) -> None:
+        """Stop. The next feed closes a round that is open."""
+        if self._task is not None:
+            self._task.cancel()
+
+    async def _run(self) -> None:
+        """Send rounds until the backfill is done or the partition is sealed."""
+        pauses = Backoff(PAUSE_MIN_S, PAUSE_MAX_S)
+        while self._hosted.partition.split is None:
+            try:
+                if await self._next_round():
+                    break
+                pauses.reset()
+                continue
+            except FencedError:  # by a successor; or an unsafe recovery has lowered the log's positions
+                break
+            except DAMAGE as error:
+                self._hosted.found_damage(error)
+            except OSError as error:
+                _log.warning("partition %d sorts index rows in memory: %s", self._hosted.partition_id, error)
+                self._scratch = None
+            except (_RoundLostError, ApiError, StoreError):
+                self._rounds = min(2 * self._rounds, ROUNDS_MAX)
+            await asyncio.sleep(pauses.next())
+        self._hosted.unverified_copies.discard(self)
+        asyncio.get_running_loop().call_soon(self._wake)  # when this task is done
+
+    async def _next_round(self) -> bool:
+        """Take the five steps of one round, and return whether the backfill is done."""
+        self._machine = self._hosted.partition
+        await self._await_applied(self._hosted.replica.last_position)  # an earlier feed may have logged a step
+        if (fill := self._fill()).done:
+            return True
+        while self._feed.confirmed < fill.position:  # the changes that the last round has held
+            await asyncio.sleep(PAUSE_MIN_S)
+            self._check()
+        opened_at = 0
+        try:
+            async with self._shared.turns:
+                self._check()
+                self.holds_changes = True
+                opened_at = self._log_step(fill.through, is_loading=True)
+                await self._await_applied(opened_at)
+                is_done = await self._load(fill.through, opened_at)
+        except Exception:
+            if opened_at:
+                await self._close_round(opened_at)
+            raise
+        await self._close_round(opened_at)
+        await self._verify()
+        await self._await_applied(self._log_step(self.through, done=is_done))
+        return is_done
+
+    async def _load(self, after: bytes, opened_at: int) -> bool:
+        """Send the index rows of the round's items, which follow `after`. Return whether no item is left."""
+        hosted, steps = self._hosted, JobSteps(self._shared.share)
+        loader = self._loader(2 * opened_at)
+        items_left, is_done = hosted.partition.applied.items // self._rounds + ITEMS_MIN, False
+        hosted.unverified_copies.add(self)
+        self.through = after
+
+        def has_more() -> bool:
+            held = hosted.partition.applied.position - opened_at
+            return not is_done and items_left > 0 and (held < HELD_ENTRIES_MAX or self.through == after)
+
+        while has_more():
+            async with discarding(Sorter(self._scratch, encrypted=self._is_encrypted())) as sorter:
+                while has_more() and not sorter.is_full:
+                    self._check()
+                    rows, items, is_done = self._read()
+                    items_left -= items
+                    await sorter.add(rows, steps)
+                    await steps.rest()
+                await loader.load(sorter.pages(steps), steps)
+        return is_done
+
+    def _read(self) -> tuple[list[BlockRow], int, bool]:
+        """Read some items after `through`. Return their index rows, their number, and whether they were the last."""
+        rows_max, size_max = self._shared.share.step_size(READ_ROWS), self._shared.share.step_size(READ_BYTES)
+        rows: list[BlockRow] = []
+        items = size = 0
+        with closing(self._hosted.store.scan(next_key(self.through) if self.through else b"", b"")) as found:
+            for key, stored in found:
+                if (entry := self._projection.entry(key, *image_of(key, stored))) is not None:
+                    rows.append((entry.key, entry.size, entry.body))
+                self.through = key
+                items += 1
+                size += len(stored)
+                if items >= rows_max or size >= size_max:
+                    return rows, items, False
+        return rows, items, True
+
+    async def _close_round(self, opened_at: int) -> None:
+        """Raise the fence above that of the round's blocks, however long that takes, and then release the changes."""
+        loader = self._loader(2 * opened_at + 1)
+        while self.holds_changes:
+            try:
+                await loader.raise_fence()
+                self.holds_changes = False
+            except ApiError:
+                await asyncio.sleep(PAUSE_MIN_S)
+        asyncio.get_running_loop().call_soon(self._wake)
+
+    async def _verify(self) -> None:
+        """Verify the store in steps. Raises CorruptItem and StoreBroken."""
+        self._check()
+        steps, verification = JobSteps(self._shared.share), Verification(self._hosted.store)
+        while not verification.step(steps.share.step_size(STEP_ROWS)):
+            await steps.rest()
+            self._check()
+        self._hosted.unverified_copies.discard(self)
+
+    def _log_step(self, through: bytes, *, done: bool = False, is_loading: bool = False) -> int:
+        """Propose a TOUCH entry without keys, and return its position."""
+        return self._hosted.propose(encode_touch(self._index_table, (), through, done=done, is_loading=is_loading))
+
+    async def _await_applied(self, position: int) -> None:
+        while self._hosted.partition.applied.position < position:
+            await asyncio.sleep(POLL_INTERVAL_S)
+            self._check()
+        self._check()
+
+    def _check(self) -> None:
+        """Raise _RoundLostError unless the replica still leads this term, with the same state and the index."""
+        hosted = self._hosted
+        is_same = hosted.replica.epoch == self._epoch and hosted.partition is self._machine and not hosted.dropped
+        has_index = self._index_table in hosted.partition.readers.fills
+        if not (is_same and has_index and hosted.serving and hosted.partition.split is None):
+            raise _RoundLostError
+
+    def _fill(self) -> Fill:
+        return self._hosted.partition.readers.fills[self._index_table]
+
+    def _is_encrypted(self) -> bool:
+        """The table counts as soon as it has keys, while its store may still wait to be rewritten."""
+        schema = self._hosted.partition.schema
+        return schema is None or schema.encryption is not None
+
+    def _loader(self, fence: int) -> BlockLoader:
+        return BlockLoader(self._shared.calls, self._table, fence, self._hosted.partition_id)
+
+    def _table(self) -> Table:
+        """Return the table of the index's rows. Raises StalePlanError while this node does not know it."""
+        if (table := self._shared.calls.topology.table(self._index_table)) is None:
+            raise StalePlanError
+        return table

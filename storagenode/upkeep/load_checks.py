@@ -1,0 +1,57 @@
+"""Verifies a store that a restore, an import or a backfill has just filled, when the job asks for it."""
+
+from __future__ import annotations
+
+import asyncio
+
+from trizone.cluster.blocks.store_checks import ANSWER_AFTER_S
+from trizone.cluster.runtime.pace import JobSteps, TimeShare
+from trizone.cluster.wire import node_pb2
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.storage.errors import DAMAGE, StoreError
+from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
+from trizone.storagenode.upkeep.scrub import may_be_checked
+
+
+class LoadChecks:
+    """Serves Node/Verify. A check goes on between two calls. `verified` counts the stores that have passed."""
+
+    def __init__(self, parts: NodeParts, share: TimeShare) -> None:
+        self.verified = 0
+        self._cluster_id = parts.settings.cluster_id
+        self._replicas = parts.replicas
+        self._tasks = parts.tasks
+        self._vitals = parts.peers.vitals
+        self._share = share
+        self._checks: dict[int, asyncio.Task[None]] = parts.replicas.notes()  # by partition
+
+    async def serve(self, message: bytes) -> bytes:
+        """Begin or continue the check of a replica, and answer when it has ended or after `ANSWER_AFTER_S`."""
+        request = node_pb2.VerifyRequest.FromString(message)
+        hosted = self._replicas.get(request.partition) if request.cluster_id == self._cluster_id else None
+        if hosted is None:
+            return node_pb2.VerifyReply(has_ended=True).SerializeToString()
+        if (check := self._checks.get(hosted.partition_id)) is None:
+            check = self._checks[hosted.partition_id] = self._tasks.essential(self._check(hosted))
+        await asyncio.wait([check], timeout=ANSWER_AFTER_S)
+        # An impaired node serves no reads while others can, so no job waits for it.
+        has_ended = check.done() or bool(self._vitals.report.reason)
+        if has_ended:
+            self._checks.pop(hosted.partition_id, None)
+        return node_pb2.VerifyReply(has_ended=has_ended).SerializeToString()
+
+    async def _check(self, hosted: HostedReplica) -> None:
+        """Walk the store's rows, and report any damage for repair."""
+        steps = JobSteps(self._share)
+        try:
+            verification = Verification(hosted.store)
+            while may_be_checked(hosted) and not hosted.replica.log_only:
+                if verification.step(self._share.step_size(STEP_ROWS)):
+                    self.verified += 1
+                    return
+                await steps.rest()
+        except DAMAGE as error:
+            hosted.found_damage(error)
+        except StoreError:  # its keys have gone
+            return

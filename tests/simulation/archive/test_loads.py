@@ -1,0 +1,136 @@
+"""Imports, restores and backfills with sorted blocks."""
+
+import asyncio
+import json
+from functools import partial
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_indexes
+from tests.simulation.harness.seeds import for_seed, fresh_seeds
+from tests.simulation.scenarios.loads import draw_loads, run_loads, small_blocks
+from tests.simulation.sick.stories import TABLE, run
+from tests.support.samples.grouped_table import index_request, table_request
+from tests.support.tiers import tiered
+from trizone.cluster.blocks.loader import BlockLoader
+from trizone.cluster.catalog.jobs import JOBS
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.upkeep.load_checks import LoadChecks
+
+COUNT = 60
+ITEMS = [{"id": {"S": f"k{number}"}, "group": {"S": f"g{number % 7}"}} for number in range(COUNT)]
+
+
+@pytest.mark.parametrize("seed", tiered(extended=fresh_seeds(1), slow=range(1, 9), soak=range(9, 201)))
+def test_loads_in_a_storm_end_with_exactly_the_right_rows(seed):
+    outcome = run_loads(seed, for_seed(draw_loads(seed), seed))
+    assert not outcome.violations, outcome.report()
+
+
+@pytest.mark.slow
+def test_a_round_that_is_never_fenced_is_noticed():
+    async def raise_no_fence(_):
+        pass
+
+    unfenced = partial(patch.object, BlockLoader, "raise_fence", raise_no_fence)
+    outcomes = (run_loads(seed, draw_loads(seed), unfenced) for seed in range(1, 6))
+    assert any("index index-" in violation for outcome in outcomes for violation in outcome.violations)
+
+
+def nodes(ward):
+    return [member.node for member in ward.cluster.nodes if member.node]
+
+
+def running_jobs(ward):
+    return [job for job in JOBS.all(ward.cluster.auto_admin.service.topology.records).values() if job.running]
+
+
+async def call(ward, operation, body):
+    reply = await ward.writer.call(operation, body)
+    assert not reply.error, reply
+    return reply.body
+
+
+async def fill(ward):
+    for number in range(ward.written):
+        await ward.ask(ward.writer, "DeleteItem", Key={"id": {"S": f"key-{number}"}})
+    for at in range(0, COUNT, 20):
+        writes = [{"PutRequest": {"Item": item}} for item in ITEMS[at : at + 20]]
+        await call(ward, "BatchWriteItem", {"RequestItems": {TABLE: writes}})
+
+
+async def back_up(ward):
+    created = await call(ward, "CreateBackup", {"TableName": TABLE, "BackupName": "one"})
+    backup = {"BackupArn": created["BackupDetails"]["BackupArn"]}
+    while "AVAILABLE" not in str(await call(ward, "DescribeBackup", backup)):  # noqa: ASYNC110
+        await asyncio.sleep(0.1)
+    return backup
+
+
+async def load(ward, kind):
+    """Run a job that copies the items, and return the arguments with which to scan the copy."""
+    await fill(ward)
+    await asyncio.sleep(2)  # auto-admin hears of the table's size
+    if kind == "index":
+        await call(ward, "UpdateTable", index_request(TABLE, "copy"))
+    elif kind == "restore":
+        await call(ward, "RestoreTableFromBackup", {**await back_up(ward), "TargetTableName": "copy"})
+    else:
+        lines = "\n".join(json.dumps({"Item": item}) for item in ITEMS)
+        ward.cluster.storage.buckets["bucket"].objects["all"] = lines.encode()
+        source = {"S3BucketSource": {"S3Bucket": "bucket"}, "InputFormat": "DYNAMODB_JSON"}
+        await call(ward, "ImportTable", {**source, "TableCreationParameters": table_request("copy")})
+    assert await ward.cluster.until(lambda: not running_jobs(ward) and not any(unfinished_indexes(ward.cluster)), 30)
+    return {"TableName": TABLE, "IndexName": "copy"} if kind == "index" else {"TableName": "copy"}
+
+
+@pytest.mark.parametrize("kind", tiered(["import"], extended=["restore", "index"]))
+def test_a_store_that_loses_a_loaded_row_is_noticed_before_it_serves(kind):
+    check, harmed = LoadChecks._check, []
+
+    async def check_after_a_loss(checks, hosted):
+        if not harmed and hosted.replica.role == "follower":
+            hosted.applying.flush()
+            key, _ = next(hosted.store.scan(b"", b""))
+            hosted.store._put(layout.ITEM + key, None)
+            harmed.append(hosted)
+        await check(checks, hosted)
+        assert hosted not in harmed or not hosted.health.serves
+
+    async def story(ward):
+        copy = await load(ward, kind)
+        assert (len(harmed), sum(node.load_checks.verified for node in nodes(ward))) == (1, 2)
+        assert [(await call(ward, "Scan", copy))["Count"] for _ in range(6)] == [COUNT] * 6
+        await ward.settle()
+        assert not any(wrong_indexes(ward.cluster))
+
+    with small_blocks(), patch.object(LoadChecks, "_check", check_after_a_loss):
+        run(story, partitions=1)
+
+
+@pytest.mark.parametrize("kind", tiered(["index"], extended=["restore", "import"]))
+def test_a_load_finishes_with_a_zone_down(kind):
+    async def story(ward):
+        await ward.cluster.nodes[1].crash(power_lost=True)
+        await asyncio.sleep(3)
+        assert (await call(ward, "Scan", await load(ward, kind)))["Count"] == COUNT
+        assert sum(node.load_checks.verified for node in nodes(ward)) == 2
+
+    with small_blocks():
+        run(story, partitions=1)
+
+
+def test_a_backup_verifies_each_store_once():
+    async def story(ward):
+        await fill(ward)
+        with patch.object(Verification, "__init__", autospec=True, side_effect=Verification.__init__) as begun:
+            await back_up(ward)
+        assert begun.call_count == 2
+
+    with (
+        patch("trizone.cluster.archive.manifest.RUN_BYTES", 200),
+        patch("trizone.storagenode.state.changes.archive_reads.SLICE_ITEMS", 2),
+    ):
+        run(story, partitions=2)
