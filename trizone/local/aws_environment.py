@@ -37,7 +37,7 @@ _TOX_SECTIONS: Final = ("testenv", "env_run_base", "tool.tox.env_run_base")
 _TOX_FILES: Final = ("tox.ini", "setup.cfg", "tox.toml", "pyproject.toml")
 _TOX_BYTES_MAX: Final = 1 << 20
 _TOX_ENVIRONMENT: Final = re.compile(r"""\[((?:testenv:|env\.|tool\.tox\.env\.)[\w."'-]+)\]""")
-_TOX_PASS_ENV: Final = re.compile(r"pass_?env\s*[=:]")
+_TOX_PASS_ENV: Final = re.compile(r"pass_?env\s*[=:]", re.IGNORECASE)
 
 
 def region_in(environment: Mapping[str, str]) -> str:

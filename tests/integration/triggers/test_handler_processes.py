@@ -188,3 +188,17 @@ def test_a_handler_that_can_never_load_is_refused(tmp_path, name, cause):
 async def test_an_error_with_a_lone_surrogate_is_readable(tmp_path):
     async with handler_in(tmp_path, {"app.py": "def handler(*_): raise ValueError(chr(0xD800))"}) as run:
         assert (await run.call()).error == "ValueError: \\ud800"
+
+
+@needs_node
+async def test_the_sdk_v2_gets_the_endpoint_beside_the_functions_own_node_options(tmp_path):
+    files = {
+        "region_config.js": "exports.configureEndpoint = (service) => (service.config.endpoint = 'of AWS');",
+        "app.js": """exports.handler = async () => {
+            const service = { api: { endpointPrefix: "dynamodb" }, config: {} };
+            require("./region_config").configureEndpoint(service);
+            return [service.config.endpoint, process.title, process.env.AWS_SDK_LOAD_CONFIG];
+        };""",
+    }
+    async with handler_in(tmp_path, files, "app.handler", variables={"NODE_OPTIONS": "--title=own"}) as run:
+        assert await run.result() == [ACCESS.endpoint, "own", "1"]
