@@ -53,7 +53,9 @@ IDLE_SYNC_BYTES: Final = 16 << 20
 """Replaces `SYNC_BYTES` in a rebuild that has no clients to delay. Frequent syncs halve a disk's speed."""
 CATCH_UP_ROUNDS: Final = 8000
 CATCH_UP_BYTES: Final = 128 << 10
-"""A compacted store catches up in at most `CATCH_UP_ROUNDS` reads of the log, each of this size."""
+"""A compacted store catches up in at most `CATCH_UP_ROUNDS` reads of the log, the first of this size."""
+CATCH_UP_GROWTH_MAX: Final = 8
+"""Each read that leaves it further behind than it began doubles the size, up to this factor."""
 
 _log = logging.getLogger(__name__)
 
@@ -325,12 +327,15 @@ class SnapshotCopier:
             raise StoreLocked("its snapshot was taken while it was locked")
         self.expansions[hosted.partition_id] = store.space().file / snapshot.manifest.content_bytes
         machine = _replaying_machine(store, hosted.partition)
+        size, first_lag = CATCH_UP_BYTES, hosted.partition.applied.position - machine.applied.position
         for _ in range(CATCH_UP_ROUNDS):
             applied = hosted.partition.applied.position
             if hosted.dropped or hosted.locked or machine.applied.position == applied:
                 return
+            if applied - machine.applied.position > first_lag:
+                size = min(2 * size, CATCH_UP_GROWTH_MAX * CATCH_UP_BYTES)
             try:
-                entries = await self._reader.read(hosted.partition_id, machine.applied.position + 1, CATCH_UP_BYTES)
+                entries = await self._reader.read(hosted.partition_id, machine.applied.position + 1, size)
                 if missing := [entry for entry in entries if entry.position <= applied]:
                     machine.apply(missing)
             except LogCorrupt as error:

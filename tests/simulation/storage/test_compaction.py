@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+from functools import partial
+from itertools import cycle
 from unittest import mock
 
 import pytest
 
 from tests.simulation.harness.noticed import logged_errors
-from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.harness.snapshot_cluster import PADDING, TABLE, run
 from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S, RETRY_INTERVAL_S
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -183,4 +185,30 @@ def test_a_compaction_keeps_all_operation_ids_without_loading_them(monkeypatch):
         assert kept[0] == kept[1] == kept[2]
 
     monkeypatch.setattr("trizone.storagenode.snapshots.copier.CATCH_UP_BYTES", 1)
+    run(1, story, snapshot_log_bytes=64 << 20)
+
+
+@pytest.mark.extended
+def test_a_compaction_catches_up_with_writes_that_outrun_its_first_steps(monkeypatch):
+    async def story(world):
+        await world.start()
+        await world.write(10)
+        await world.settle()
+        node = world.node("node-a")
+        copier = node.node.snapshots.copier
+        restore, read, has_writes = copier.restore, copier._reader.read, cycle((True, False))
+
+        async def beside_writes(work, *arguments):
+            if next(has_writes):
+                await world.write(4, at_once=1)
+                await world.settle()
+            return await work(*arguments)
+
+        monkeypatch.setattr(copier, "restore", partial(beside_writes, restore))
+        monkeypatch.setattr(copier, "_reader", mock.Mock(read=partial(beside_writes, read)))
+        await node.process.start(copier.take(node.hosted_all()[0], lambda _: True))
+        assert copier.compacted == 1
+
+    monkeypatch.setattr("trizone.storagenode.snapshots.copier.CATCH_UP_BYTES", PADDING)
+    monkeypatch.setattr("trizone.storagenode.snapshots.copier.CATCH_UP_ROUNDS", 20)
     run(1, story, snapshot_log_bytes=64 << 20)
