@@ -13,6 +13,9 @@ from trizone.storagenode.storage.errors import DAMAGE, StoreError
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
 from trizone.storagenode.upkeep.scrub import may_be_checked
 
+APPLY_POLLS, APPLY_POLL_INTERVAL_S = 200, 0.01
+"""A replica that is cut off or out of space cannot apply its log. After this time, the rows that it has are checked."""
+
 
 class LoadChecks:
     """Serves Node/Verify. A check goes on between two calls. `verified` counts the stores that have passed."""
@@ -43,6 +46,7 @@ class LoadChecks:
 
     async def _check(self, hosted: HostedReplica) -> None:
         """Walk the store's rows, and report any damage for repair."""
+        await _await_applied(hosted)
         steps = JobSteps(self._share)
         try:
             verification = Verification(hosted.store)
@@ -55,3 +59,14 @@ class LoadChecks:
             hosted.found_damage(error)
         except StoreError:  # its keys have gone
             return
+
+
+async def _await_applied(hosted: HostedReplica) -> None:
+    """Wait until the store has the last rows of the load, which were acknowledged as soon as they were logged."""
+    position = hosted.replica.last_position
+    for _ in range(APPLY_POLLS):
+        if hosted.partition.applied.position >= position or hosted.replica.log_only or not may_be_checked(hosted):
+            return
+        if hosted.applying.entries:
+            hosted.events.apply_later(hosted, soon=True)
+        await asyncio.sleep(APPLY_POLL_INTERVAL_S)

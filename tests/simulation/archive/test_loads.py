@@ -1,26 +1,22 @@
 """Imports, restores and backfills with sorted blocks."""
 
 import asyncio
-import json
 from functools import partial
 from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.archive.load_steps import COUNT, back_up, call, fill, nodes, running_jobs, start_import
 from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_indexes
 from tests.simulation.harness.seeds import for_seed, fresh_seeds
 from tests.simulation.scenarios.loads import draw_loads, run_loads, small_blocks
 from tests.simulation.sick.stories import TABLE, run
-from tests.support.samples.grouped_table import index_request, table_request
+from tests.support.samples.grouped_table import index_request
 from tests.support.tiers import tiered
 from trizone.cluster.blocks.loader import BlockLoader
-from trizone.cluster.catalog.jobs import JOBS
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.upkeep.load_checks import LoadChecks
-
-COUNT = 60
-ITEMS = [{"id": {"S": f"k{number}"}, "group": {"S": f"g{number % 7}"}} for number in range(COUNT)]
 
 
 @pytest.mark.parametrize("seed", tiered(extended=fresh_seeds(1), slow=range(1, 9), soak=range(9, 201)))
@@ -39,36 +35,6 @@ def test_a_round_that_is_never_fenced_is_noticed():
     assert any("index index-" in violation for outcome in outcomes for violation in outcome.violations)
 
 
-def nodes(ward):
-    return [member.node for member in ward.cluster.nodes if member.node]
-
-
-def running_jobs(ward):
-    return [job for job in JOBS.all(ward.cluster.auto_admin.service.topology.records).values() if job.running]
-
-
-async def call(ward, operation, body):
-    reply = await ward.writer.call(operation, body)
-    assert not reply.error, reply
-    return reply.body
-
-
-async def fill(ward):
-    for number in range(ward.written):
-        await ward.ask(ward.writer, "DeleteItem", Key={"id": {"S": f"key-{number}"}})
-    for at in range(0, COUNT, 20):
-        writes = [{"PutRequest": {"Item": item}} for item in ITEMS[at : at + 20]]
-        await call(ward, "BatchWriteItem", {"RequestItems": {TABLE: writes}})
-
-
-async def back_up(ward):
-    created = await call(ward, "CreateBackup", {"TableName": TABLE, "BackupName": "one"})
-    backup = {"BackupArn": created["BackupDetails"]["BackupArn"]}
-    while "AVAILABLE" not in str(await call(ward, "DescribeBackup", backup)):  # noqa: ASYNC110
-        await asyncio.sleep(0.1)
-    return backup
-
-
 async def load(ward, kind):
     """Run a job that copies the items, and return the arguments with which to scan the copy."""
     await fill(ward)
@@ -78,10 +44,7 @@ async def load(ward, kind):
     elif kind == "restore":
         await call(ward, "RestoreTableFromBackup", {**await back_up(ward), "TargetTableName": "copy"})
     else:
-        lines = "\n".join(json.dumps({"Item": item}) for item in ITEMS)
-        ward.cluster.storage.buckets["bucket"].objects["all"] = lines.encode()
-        source = {"S3BucketSource": {"S3Bucket": "bucket"}, "InputFormat": "DYNAMODB_JSON"}
-        await call(ward, "ImportTable", {**source, "TableCreationParameters": table_request("copy")})
+        await start_import(ward)
     assert await ward.cluster.until(lambda: not running_jobs(ward) and not any(unfinished_indexes(ward.cluster)), 30)
     return {"TableName": TABLE, "IndexName": "copy"} if kind == "index" else {"TableName": "copy"}
 
@@ -120,6 +83,19 @@ def test_a_load_finishes_with_a_zone_down(kind):
 
     with small_blocks():
         run(story, partitions=1)
+
+
+@pytest.mark.extended
+def test_a_store_is_verified_only_once_it_has_applied_the_last_block():
+    check, counts = LoadChecks._check, []
+
+    async def counted_check(checks, hosted):
+        await check(checks, hosted)
+        counts.append(hosted.store.applied().items)
+
+    with small_blocks(), patch.object(LoadChecks, "_check", counted_check):
+        run(partial(load, kind="restore"), partitions=1)
+    assert counts == [COUNT] * 3
 
 
 def test_a_backup_verifies_each_store_once():
