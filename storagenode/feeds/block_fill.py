@@ -6,7 +6,9 @@ It works in *rounds*, each of which covers the next part of the items:
 2. It reads the items, sorts their index rows, and sends them as blocks.
 3. It raises the fence on every partition of the index, so that no block of the round can arrive any more.
 4. It lets the changes flow again. They correct each row whose item was written after it had been read.
-5. It verifies the store, which may have hidden items, and then logs how far the round came.
+
+After a *stage*, which is one round unless many writes cut that short, it verifies the store, which may have hidden
+items. Only then does it log how far it came.
 
 A new leader that finds a round open begins with step 3, and so does the leader of a partition that has split.
 """
@@ -42,8 +44,8 @@ from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verifi
 
 ITEMS_MIN = 1024
 """A partition with fewer items is backfilled by touches, which need fewer messages."""
-ROUNDS, ROUNDS_MAX = 2, 32
-"""Each round costs a walk over the store. A failure loses the open round, and makes the next ones half as large."""
+STAGES, STAGES_MAX = 2, 32
+"""Each stage costs a walk over the store. A failure loses the open stage, and makes the next ones half as large."""
 HELD_ENTRIES_MAX = 100_000
 """A round ends early once the changes of so many entries wait for it, since they take space."""
 READ_ROWS, READ_BYTES = 192, 512 << 10
@@ -88,7 +90,9 @@ class BlockFill:
         self._epoch = feed.hosted.replica.epoch
         self._machine = feed.hosted.partition
         self._scratch: Scratch | None = shared.scratch
-        self._rounds = ROUNDS
+        self._stages = STAGES
+        self._items_left = 0  # of the stage
+        self._released_at = 0  # the applied position at which the last round ended
         self._has_decided = False
         self._task: asyncio.Task[None] | None = None
         if (fill := feed.reader.fill) is not None and fill.is_loading:
@@ -112,13 +116,14 @@ class BlockFill:
         """Stop. The next feed closes a round that is open."""
         if self._task is not None:
             self._task.cancel()
+            self._task = None  # its traceback will refer to this object, and to the rows that it was sorting
 
     async def _run(self) -> None:
         """Send rounds until the backfill is done or the partition is sealed."""
         pauses = Backoff(PAUSE_MIN_S, PAUSE_MAX_S)
         while self._hosted.partition.split is None:
             try:
-                if await self._next_round():
+                if await self._next_stage():
                     break
                 pauses.reset()
                 continue
@@ -130,55 +135,70 @@ class BlockFill:
                 _log.warning("partition %d sorts index rows in memory: %s", self._hosted.partition_id, error)
                 self._scratch = None
             except (_RoundLostError, ApiError, StoreError):
-                self._rounds = min(2 * self._rounds, ROUNDS_MAX)
+                self._stages = min(2 * self._stages, STAGES_MAX)
             await asyncio.sleep(pauses.next())
-        self._hosted.unverified_copies.discard(self)
         asyncio.get_running_loop().call_soon(self._wake)  # when this task is done
 
-    async def _next_round(self) -> bool:
-        """Take the five steps of one round, and return whether the backfill is done."""
-        self._machine = self._hosted.partition
-        await self._await_applied(self._hosted.replica.last_position)  # an earlier feed may have logged a step
+    async def _next_stage(self) -> bool:
+        """Send and verify the next part of the items, and return whether the backfill is done."""
+        hosted = self._hosted
+        self._machine = hosted.partition
+        await self._await_applied(hosted.replica.last_position)  # an earlier feed may have logged a step
         if (fill := self._fill()).done:
             return True
-        while self._feed.confirmed < fill.position:  # the changes that the last round has held
+        self.through, is_done = fill.through, False
+        self._items_left = hosted.partition.applied.items // self._stages + ITEMS_MIN
+        try:
+            while not is_done and self._items_left > 0:
+                await self._await_held_changes()
+                is_done = await self._next_round(fill.through)
+            await self._verify()
+        finally:
+            hosted.unverified_copies.discard(self)
+        await self._await_applied(self._log_step(self.through, done=is_done))
+        return is_done
+
+    async def _await_held_changes(self) -> None:
+        """Wait until the index has the changes that the last round has held."""
+        while self._feed.confirmed < max(self._fill().position, self._released_at):
             await asyncio.sleep(PAUSE_MIN_S)
             self._check()
+
+    async def _next_round(self, verified_through: bytes) -> bool:
+        """Take the four steps of one round, and return whether no item is left."""
         opened_at = 0
         try:
             async with self._shared.turns:
                 self._check()
                 self.holds_changes = True
-                opened_at = self._log_step(fill.through, is_loading=True)
+                opened_at = self._log_step(verified_through, is_loading=True)
                 await self._await_applied(opened_at)
-                is_done = await self._load(fill.through, opened_at)
+                is_done = await self._load(opened_at)
         except Exception:
             if opened_at:
                 await self._close_round(opened_at)
             raise
         await self._close_round(opened_at)
-        await self._verify()
-        await self._await_applied(self._log_step(self.through, done=is_done))
+        self._check()
         return is_done
 
-    async def _load(self, after: bytes, opened_at: int) -> bool:
-        """Send the index rows of the round's items, which follow `after`. Return whether no item is left."""
+    async def _load(self, opened_at: int) -> bool:
+        """Send the index rows of the round's items, which follow `through`. Return whether no item is left."""
         hosted, steps = self._hosted, JobSteps(self._shared.share)
         loader = self._loader(2 * opened_at)
-        items_left, is_done = hosted.partition.applied.items // self._rounds + ITEMS_MIN, False
+        after, is_done = self.through, False
         hosted.unverified_copies.add(self)
-        self.through = after
 
         def has_more() -> bool:
             held = hosted.partition.applied.position - opened_at
-            return not is_done and items_left > 0 and (held < HELD_ENTRIES_MAX or self.through == after)
+            return not is_done and self._items_left > 0 and (held < HELD_ENTRIES_MAX or self.through == after)
 
         while has_more():
             async with discarding(Sorter(self._scratch, encrypted=self._is_encrypted())) as sorter:
                 while has_more() and not sorter.is_full:
                     self._check()
                     rows, items, is_done = self._read()
-                    items_left -= items
+                    self._items_left -= items
                     await sorter.add(rows, steps)
                     await steps.rest()
                 await loader.load(sorter.pages(steps), steps)
@@ -209,16 +229,15 @@ class BlockFill:
                 self.holds_changes = False
             except ApiError:
                 await asyncio.sleep(PAUSE_MIN_S)
+        self._released_at = self._hosted.partition.applied.position
         asyncio.get_running_loop().call_soon(self._wake)
 
     async def _verify(self) -> None:
         """Verify the store in steps. Raises CorruptItem and StoreBroken."""
-        self._check()
         steps, verification = JobSteps(self._shared.share), Verification(self._hosted.store)
         while not verification.step(steps.share.step_size(STEP_ROWS)):
             await steps.rest()
             self._check()
-        self._hosted.unverified_copies.discard(self)
 
     def _log_step(self, through: bytes, *, done: bool = False, is_loading: bool = False) -> int:
         """Propose a TOUCH entry without keys, and return its position."""
