@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import aclosing
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -31,13 +30,12 @@ from trizone.dynamo.regions import insights_by_id
 from trizone.dynamo.table import Table
 from trizone.router.backups.sources import folder_of
 from trizone.router.jobs.bulk_writes import BulkWrite, write_all
-from trizone.router.jobs.new_table import begin_round, create_table, loads_blocks, open_table, verify_table
+from trizone.router.jobs.new_table import IndexPace, begin_round, create_table, finish_load, loads_blocks, open_table
 from trizone.router.jobs.run import JobContext, JobFailedError, JobRun
 from trizone.router.jobs.table_scan import fraction_at
 
 RESTORE_MIN_S = 1.0
 """The shortest time that a restore takes: clients expect it to be in progress right after the call."""
-INDEX_WAIT_MS: Final = 200
 
 
 def while_loading(definition: Table) -> Table:
@@ -56,7 +54,6 @@ async def run_restore(run: JobRun) -> None:
     if run.checkpoint < ALL_KEYS.high and (table := await create_table(run, definition, inherits_key=True)).loading:
         earliest_end = context.clock.boottime() + RESTORE_MIN_S
         await _fill(run, table, restore.archived)
-        await _await_indexes(context, context.table(run.job.table))
         await asyncio.sleep(earliest_end - context.clock.boottime())
         run.advance(1000, 1000, ALL_KEYS.high)
         await run.save()
@@ -75,7 +72,7 @@ async def _fill(run: JobRun, table: Table, source: ArchivedPeriod) -> None:
     except CorruptItem as error:
         raise JobFailedError(ArchiveDamagedError.code, f"An archived item is damaged: {error}") from None
     size = await _check_count(run.context, table, written if archived_count is None else archived_count)
-    await verify_table(run, size)
+    await finish_load(run, size)
 
 
 async def _write_items(run: JobRun, table: Table, folder: TableFolder, source: ArchivedPeriod) -> int | None:
@@ -98,7 +95,8 @@ async def _write_items(run: JobRun, table: Table, folder: TableFolder, source: A
     async with aclosing(items_of(folder, source, keys)) as pages:
         if loads_blocks(run):
             loader = await begin_round(run)
-            await loader.load(pages, JobSteps(run.context.share), advance)
+            steps = JobSteps(run.context.share)
+            await loader.load(IndexPace(run, steps).pages(pages), steps, advance)
         else:
             async for page in pages:
                 writes = [BulkWrite(key, body, size) for key, size, body in page]
@@ -125,22 +123,6 @@ async def _check_count(context: JobContext, table: Table, expected: int | None) 
     if expected is not None and found != expected:
         raise JobFailedError(ArchiveDamagedError.code, f"The restored table has {found} items instead of {expected}")
     return sum(each.size for each in counts)
-
-
-async def _await_indexes(context: JobContext, table: Table) -> None:
-    """Wait until each partition's writes have reached all of the table's global and vector indexes."""
-
-    async def wait(partition: Partition) -> None:
-        for index in table.derived_indexes:
-            index_wait = storage_pb2.IndexWait(index_table=index.table, wait_ms=INDEX_WAIT_MS)
-            while True:
-                call = Call.to(partition, table, storage_pb2.Statistics(index_wait=index_wait))
-                index_wait.position = (await context.executor.call(call)).statistics.index_lacks
-                if not index_wait.position:
-                    break
-                await asyncio.sleep(INDEX_WAIT_MS / 1000)
-
-    await fan_out(context.executor, table.id, wait)
 
 
 async def drop_partial_table(run: JobRun) -> None:

@@ -2,15 +2,29 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from typing import Final
+
 from msgspec.structs import replace
 
 from trizone.cluster.blocks import store_checks
 from trizone.cluster.blocks.loader import BlockLoader
+from trizone.cluster.blocks.rows import BlockRow
 from trizone.cluster.catalog.conflict import Conflict
+from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.features import Feature
+from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.fan_out import fan_out
+from trizone.cluster.runtime.pace import JobSteps
+from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Table, encode_table
 from trizone.router.jobs.run import JobFailedError, JobRun
+
+INDEX_WAIT_MS: Final = 200
+INDEX_LAG_BYTES = 4 << 20
+"""A load waits for the table's indexes after so many bytes. Until they have an item, its partition stores it twice."""
 
 
 async def create_table(run: JobRun, definition: Table, *, inherits_key: bool = False) -> Table:
@@ -50,11 +64,57 @@ async def begin_round(run: JobRun) -> BlockLoader:
     return BlockLoader(run.context.executor, loading_table, run.job.heartbeat)
 
 
-async def verify_table(run: JobRun, size: int) -> None:
-    """Have the stores verified that the job has filled with blocks of `size` bytes in all."""
+class IndexPace:
+    """Keeps a load from outrunning the table's indexes, which are fed from its changes, row by row."""
+
+    def __init__(self, run: JobRun, steps: JobSteps) -> None:
+        self._run = run
+        self._steps = steps
+        self._lag_bytes = 0
+
+    async def pages(self, pages: AsyncIterator[Sequence[BlockRow]]) -> AsyncIterator[Sequence[BlockRow]]:
+        """Yield the same pages, and wait for the indexes after every `INDEX_LAG_BYTES`."""
+        has_indexes = bool(self._run.context.table(self._run.job.table).derived_indexes)
+        async for page in pages:
+            if self._lag_bytes >= INDEX_LAG_BYTES:
+                await _await_indexes(self._run)
+                self._lag_bytes = 0
+                self._steps.begin()
+            if has_indexes:
+                self._lag_bytes += sum(len(key) + len(body) for key, _, body in page)
+            yield page
+
+
+async def finish_load(run: JobRun, size: int) -> None:
+    """Wait until the indexes of a table that got `size` bytes are complete, and have all its stores verified.
+
+    Raises TableDeletedError.
+    """
     context = run.context
+    await _await_indexes(run)
     if size >= store_checks.CHECKED_BYTES_MIN and loads_blocks(run):
-        await store_checks.verify_stores(context.transport, lambda: context.catalog.topology, run.job.table)
+        indexes = [index.table for index in context.table(run.job.table).derived_indexes]
+        for table_id in (run.job.table, *indexes):
+            await store_checks.verify_stores(context.transport, lambda: context.catalog.topology, table_id)
+    context.table(run.job.table)
+
+
+async def _await_indexes(run: JobRun) -> None:
+    """Wait until each partition's writes have reached all of the table's global and vector indexes."""
+    context, table = run.context, run.context.table(run.job.table)
+
+    async def wait(partition: Partition) -> None:
+        for index in table.derived_indexes:
+            index_wait = storage_pb2.IndexWait(index_table=index.table, wait_ms=INDEX_WAIT_MS)
+            while True:
+                next_at = context.clock.boottime() + INDEX_WAIT_MS / 1000
+                call = Call.to(partition, table, storage_pb2.Statistics(index_wait=index_wait))
+                index_wait.position = (await context.executor.call(call)).statistics.index_lacks
+                if not index_wait.position:
+                    break
+                await asyncio.sleep(next_at - context.clock.boottime())
+
+    await fan_out(context.executor, table.id, wait)
 
 
 async def open_table(run: JobRun, **settings: object) -> None:

@@ -31,7 +31,7 @@ from trizone.formats.reader import missing_library
 from trizone.formats.rows import FileRow, ReadOptions
 from trizone.formats.streams import COMPRESSED_SUFFIXES
 from trizone.router.jobs.bulk_writes import BulkWrite, nth_operation_id, put_of, write_all
-from trizone.router.jobs.new_table import begin_round, loads_blocks
+from trizone.router.jobs.new_table import IndexPace, begin_round, loads_blocks
 from trizone.router.jobs.run import JobFailedError, JobRun
 from trizone.router.transfers.object_rows import ObjectRows
 from trizone.router.transfers.transfer import Transfer, TransferCounts
@@ -154,13 +154,14 @@ class FileLoad:
     async def _load_blocks(self, counts: TransferCounts) -> None:
         """Store one round while the next is read."""
         steps = JobSteps(self.run.context.share)
+        pace = IndexPace(self.run, steps)
         sorters: list[Sorter] = []
         try:
             async with read_ahead(self._rounds(counts, sorters)) as rounds:
                 async for sorter, position, counts in rounds:
                     loader = await begin_round(self.run)
                     steps.begin()
-                    await loader.load(sorter.pages(steps), steps)
+                    await loader.load(pace.pages(sorter.pages(steps)), steps)
                     self._advance(position, counts)
                     await sorter.discard()
                     sorters.remove(sorter)

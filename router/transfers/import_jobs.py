@@ -9,7 +9,7 @@ from urllib.parse import quote
 from trizone.cluster.archive.records import OWN, ROOTS
 from trizone.formats.manifests import under
 from trizone.formats.rows import ReadOptions
-from trizone.router.jobs.new_table import create_table, open_table, verify_table
+from trizone.router.jobs.new_table import create_table, finish_load, open_table
 from trizone.router.jobs.run import JobFailedError, JobRun, TableDeletedError
 from trizone.router.transfers.buckets import output_bucket
 from trizone.router.transfers.error_logs import ErrorLog, ImportLog
@@ -32,10 +32,9 @@ async def run_import(run: JobRun) -> None:
             await _fill_new_table(run, run.job.details(Transfer))
             await run.save()
             await asyncio.sleep(earliest_end - run.context.clock.boottime())
-            run.context.table(run.job.table)
+        await finish_load(run, run.job.details(Transfer).counts.size)
     except TableDeletedError:
         raise TableDeletedError(cancelled=True) from None
-    await verify_table(run, run.job.details(Transfer).counts.size)
     await open_table(run)
     if run.job.details(Transfer).counts.errors:
         raise JobFailedError("ItemValidationError", BAD_ROWS)

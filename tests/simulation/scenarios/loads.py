@@ -38,6 +38,7 @@ SMALL = {
     "cluster.blocks.store_checks.CHECKED_BYTES_MIN": 1,
     "storagenode.feeds.block_fill.ITEMS_MIN": 4,
     "storagenode.feeds.block_fill.READ_ROWS": 4,
+    "router.jobs.new_table.INDEX_LAG_BYTES": 1500,
     "router.transfers.file_load.BATCH_ROWS": 7,
     "router.backups.restore_job.RESTORE_MIN_S": 0,
 }
