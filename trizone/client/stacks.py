@@ -24,7 +24,7 @@ from trizone.errors import RefusedError
 from trizone.local.terminal import printable
 from trizone.stacks import DeployedStack
 from trizone.templates import kinds
-from trizone.templates.earlier_names import kept_names, table_names
+from trizone.templates.earlier_names import keeps_all, kept_names, table_names
 from trizone.templates.errors import TemplateError
 from trizone.templates.files.loading import LoadedTemplate, LoadOptions, load
 from trizone.templates.files.project import fingerprints
@@ -98,7 +98,10 @@ class StackClient:
             if (stack := self._find(name)) is None or (corrected and is_renamed and self._find(corrected.name)):
                 return None
             wanted = self._table_names(corrected, stack) if corrected and not is_renamed else {}
-            if kept := kept_names(_tables(self.resources(name)), self._table_names(earlier, stack), wanted):
+            deployed, earlier_names = _tables(self.resources(name)), self._table_names(earlier, stack)
+            if not wanted and not is_renamed and not keeps_all(deployed, earlier_names):
+                return None  # a mistake in the settings must not rename the tables of the corrected reading
+            if kept := kept_names(deployed, earlier_names, wanted):
                 warning = (
                     f"The stack {name} keeps its tables ({', '.join(kept)[:1_000]}), so its .env or samconfig files "
                     "are read as in earlier versions. To read them as their own tool does, delete the stack and "

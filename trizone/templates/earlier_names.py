@@ -32,3 +32,8 @@ def kept_names(deployed: Mapping[str, str], earlier: Mapping[str, str], correcte
         for key, name in deployed.items()
         if earlier.get(key) in (name, "") and corrected.get(key) not in (name, earlier[key])
     ]
+
+
+def keeps_all(deployed: Mapping[str, str], names: Mapping[str, str]) -> bool:
+    """Return whether a reading that gives these names has each deployed table."""
+    return all(names.get(key) in (name, "") for key, name in deployed.items())

@@ -9,6 +9,7 @@ from tests.support.samples.stacks import TTL, table, template, write
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import StackClient, StackSource
 from trizone.client.target import parse_endpoint
+from trizone.errors import RefusedError
 
 pytestmark = pytest.mark.extended
 
@@ -68,3 +69,16 @@ def test_an_edited_name_still_replaces_the_table(deploy):
     deploy(name, service(name))
     edited = deploy(name, service(name) | {".env.dev": "AGE=young\nSACKS=$AGE"})
     assert (edited.tables, edited.warnings) == ({"Sacks": f"{name}-young"}, [])
+
+
+@pytest.mark.parametrize("mistake", ["file://absent.yaml", "Age: wrong"])
+def test_a_mistake_does_not_take_a_new_stack_back_to_the_earlier_names(deploy, mistake):
+    name = f"p{uuid4().hex[:8]}"
+    files = sam(name) | {"more.yaml": "Age: new"}
+    files["samconfig.yaml"] = files["samconfig.yaml"].replace("{$include", "{Age: old, $include")
+    sections = {"Parameters": {"Age": {"Type": "String", "AllowedValues": ["old", "new"]}}}
+    sacks = table(TableName={"Fn::Sub": name + "-${Age}"})
+    files["template.json"] = template(sections, Sacks=sacks, Bins=table(TableName=f"{name}-bins"))
+    assert deploy(name, files).tables == {"Sacks": f"{name}-new", "Bins": f"{name}-bins"}
+    with pytest.raises(RefusedError, match=r"absent\.yaml|Age"):
+        deploy(name, files | {"more.yaml": mistake})
