@@ -6,7 +6,8 @@ const https = require("node:https");
 const Module = require("node:module");
 const { urlToHttpOptions } = require("node:url");
 
-const AWS_HOST = /^(streams[.-])?(dynamodb(-fips)?|\d{12}\.ddb)\.[\w-]+\.(amazonaws\.com(\.cn)?|api\.aws)$/;
+const AWS_HOST =
+  /(^|\.)(?<streams>streams[.-])?(dynamodb(-fips)?|\d{12}\.ddb)\.[a-z-]+-\d+\.(vpce\.)?(amazonaws\.com(\.cn)?|api\.aws)$/;
 const patched = new WeakSet();
 
 function endpointIn(env, isStreams) {
@@ -46,15 +47,53 @@ Module._load = function (name, ...rest) {
   return exported;
 };
 
+/** Returns Trizone's endpoint if the host is one of DynamoDB's at AWS. */
+function endpointFor(host) {
+  const found = AWS_HOST.exec(host);
+  return found && endpointIn(process.env, Boolean(found.groups.streams));
+}
+
+function parsedUrl(url) {
+  try {
+    return new URL(url);
+  } catch {
+    return undefined; // the function that was called reports it
+  }
+}
+
+/** Returns the options of a call of `request`, which takes a URL, options or both. */
+function optionsIn([first, second]) {
+  if (typeof first !== "string" && !(first instanceof URL)) return first ?? {};
+  return { hostname: parsedUrl(first)?.hostname, ...second };
+}
+
 // A bundled SDK loads no module, and a client may name AWS's endpoint. Their requests keep their signed headers.
-const request = https.request;
-https.request = function (options, ...rest) {
-  const host = AWS_HOST.exec(options?.hostname ?? options?.host);
-  const endpoint = host && endpointIn(process.env, Boolean(host[1]));
-  if (!endpoint) return request.call(this, options, ...rest);
-  const target = urlToHttpOptions(new URL(endpoint));
-  const redirected = { method: options.method, headers: options.headers, ...target };
-  if (target.protocol === "http:") return http.request(redirected, ...rest);
-  return request.call(this, { ...redirected, servername: "" }, ...rest); // or the certificate must fit the Host header
-};
+for (const transport of [http, https]) {
+  const { request } = transport;
+  transport.request = function (...given) {
+    const { hostname, host, method, headers, signal, timeout } = optionsIn(given);
+    const endpoint = endpointFor(hostname ?? host);
+    const target = endpoint && urlToHttpOptions(new URL(endpoint));
+    if (!target || AWS_HOST.test(target.hostname)) return request.apply(this, given);
+    const redirected = { method, headers, signal, timeout, ...target };
+    const callbacks = given.filter((each) => typeof each === "function");
+    if (target.protocol === "http:") return http.request(redirected, ...callbacks);
+    return https.request({ ...redirected, servername: "" }, ...callbacks); // or the certificate must fit Host
+  };
+}
 Module.syncBuiltinESMExports();
+
+const originalFetch = globalThis.fetch;
+
+async function fetchFrom(endpoint, given) {
+  const request = new Request(...given);
+  const { method, headers, signal } = request;
+  return originalFetch(endpoint, { method, headers, signal, body: request.body && (await request.arrayBuffer()) });
+}
+
+if (originalFetch) {
+  globalThis.fetch = function fetch(...given) {
+    const endpoint = endpointFor(parsedUrl(given[0]?.url ?? given[0])?.hostname);
+    return endpoint ? fetchFrom(endpoint, given) : originalFetch.apply(this, given);
+  };
+}

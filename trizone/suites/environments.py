@@ -95,11 +95,17 @@ class ChildEnvironments:
 
 @contextmanager
 def hidden_keys(patches: Patches) -> Iterator[None]:
-    """Replace this process's credentials with dummies. Its files stay hidden even if a test clears the variables."""
+    """Replace this process's credentials with dummies. Files and roles stay hidden if a test clears variables."""
     files = [*_USUAL_FILES, *filter(None, map(os.environ.get, CREDENTIAL_FILES))]
     patches.wrap("botocore.configloader", "raw_config_parse", partial(_parse_unless, set(map(_real_path, files))))
+    patches.wrap("botocore.utils", "IMDSFetcher._assert_enabled", _disable_metadata)
     with changed_environment({**dict.fromkeys(filter(is_hidden, os.environ)), **NO_OTHER_KEYS, **DUMMY_KEY}):
         yield
+
+
+def _disable_metadata(original: _Method, fetcher: Any) -> None:
+    fetcher._disabled = True
+    original(fetcher)
 
 
 def _parse_unless(hidden: set[str], original: _Method, config_filename: Any, *arguments: Any, **keywords: Any) -> Any:

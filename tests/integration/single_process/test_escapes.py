@@ -36,6 +36,20 @@ headers.host = "dynamodb.eu-west-2.amazonaws.com";
 const options = { host: headers.host, port: 443, method: "POST", headers, agent: new (require("https").Agent)() };
 require("https").request(options, (reply) => reply.pipe(process.stdout)).end("{}");
 """
+BY_URL = """
+require("dns").lookup = () => process.exit(9);
+const http = require("http"), https = require("https"), url = "https://dynamodb.eu-west-2.amazonaws.com/";
+const headers = { "x-amz-target": "DynamoDB_20120810.ListTables", "content-type": "application/x-amz-json-1.0" };
+const post = { method: "POST", headers }, show = (reply) => reply.on("data", (data) => console.log(`${data}`));
+https.request(url, post, show).end("{}");
+https.request(new URL(url), post, show).end("{}");
+http.request(url.replace("https", "http"), post, show).end("{}");
+https.request({ ...post, host: "vpce-1a-2b.dynamodb.eu-west-2.vpce.amazonaws.com" }, show).end("{}");
+fetch(url, { ...post, body: "{}" }).then((reply) => reply.text()).then(console.log);
+fetch(new Request(url, { ...post, body: "{}" })).then((reply) => reply.text()).then(console.log);
+https.request(url, { ...post, signal: AbortSignal.abort() }).on("error", (error) => console.log(error.name)).end("{}");
+fetch("data:,other").then((reply) => reply.text()).then(console.log);
+"""
 
 
 @pytest.fixture
@@ -48,7 +62,7 @@ def home(tmp_path):
 @pytest.mark.extended
 def test_children_are_redirected_however_they_start(home):
     output = run_suite(home, *PYTEST, "--trizone-ci", "children.py")
-    assert "Trizone served 2 requests.\n14 passed" in output, output
+    assert "Trizone served 2 requests.\n15 passed" in output, output
 
 
 @pytest.mark.slow
@@ -82,6 +96,14 @@ def test_a_node_request_for_aws_arrives_at_trizone(tmp_path):
     done = run_python(tmp_path, "trizone", "run", "--ci", "--", "node", "-e", BUNDLED)
     assert done.returncode == 0, done.stdout
     assert json.JSONDecoder().raw_decode(done.stdout)[0] == {"TableNames": []}
+
+
+@pytest.mark.extended
+@pytest.mark.skipif(not shutil.which("node"), reason="needs Node")
+def test_node_is_redirected_however_it_names_aws(tmp_path):
+    output = run_python(tmp_path, "trizone", "run", "--", "node", "-e", BY_URL).stdout
+    expected = ["AbortError", "Trizone served 6 requests.", "other", *['{"TableNames":[]}'] * 6]
+    assert sorted(output.splitlines()) == expected
 
 
 @pytest.mark.parametrize(

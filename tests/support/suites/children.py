@@ -3,6 +3,7 @@
 import asyncio
 import multiprocessing
 import os
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -72,6 +73,16 @@ def test_the_users_key_stays_hidden_without_the_variables():
     assert boto3.Session().get_credentials().access_key == "any"
     with patch.dict(os.environ, OWN | {"AWS_EC2_METADATA_DISABLED": "true"}, clear=True):
         assert boto3.Session().get_credentials() is None
+
+
+def test_no_role_is_fetched_without_the_variables():
+    with socket.create_server(("127.0.0.1", 0)) as metadata:
+        variables = {"AWS_EC2_METADATA_SERVICE_ENDPOINT": f"http://127.0.0.1:{metadata.getsockname()[1]}"}
+        with patch.dict(os.environ, OWN | variables, clear=True):
+            assert boto3.Session().get_credentials() is None
+        metadata.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            metadata.accept()
 
 
 def test_a_patched_process_id_is_no_fork(trizone_server):
