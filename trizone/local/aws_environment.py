@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
+from itertools import islice, product
+from os import getcwd  # a test may patch os.getcwd while it starts a child
 from pathlib import Path
 from typing import Final
 
@@ -36,7 +38,8 @@ _TOX_SECTIONS: Final = ("testenv", "env_run_base", "tool.tox.env_run_base")
 """What all environments inherit, in tox.ini, tox.toml and pyproject.toml."""
 _TOX_FILES: Final = ("tox.ini", "setup.cfg", "tox.toml", "pyproject.toml")
 _TOX_BYTES_MAX: Final = 1 << 20
-_TOX_ENVIRONMENT: Final = re.compile(r"""\[((?:testenv:|env\.|tool\.tox\.env\.)[\w."'-]+)\]""")
+_TOX_SECTIONS_MAX: Final = 100  # each adds 400 bytes to a variable, which Linux limits to 128 KiB
+_TOX_ENVIRONMENT: Final = re.compile(r"""\[((?:testenv:|env\.|tool\.tox\.env\.)[\w."'{}, -]+)\]""")
 _TOX_PASS_ENV: Final = re.compile(r"pass_?env\s*[=:]", re.IGNORECASE)
 
 
@@ -52,9 +55,14 @@ def dummy_environment(
 
     The endpoints of other services stay.
     """
-    kept = {name: value for name, value in inherited.items() if not is_hidden(name)}
+    kept = without_hidden(inherited)
     own = {**NO_OTHER_KEYS, **DUMMY_KEY, "AWS_REGION": region, "AWS_DEFAULT_REGION": region, **variables}
     return kept | own | redirection(kept, endpoint, own)
+
+
+def without_hidden(inherited: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables that a program with dummy credentials may inherit."""
+    return {name: value for name, value in inherited.items() if not is_hidden(name)}
 
 
 def is_hidden(name: str) -> bool:
@@ -89,15 +97,32 @@ def through_task_runners(inherited: Mapping[str, str], names: Collection[str]) -
 def _tox_sections() -> list[str]:
     """Return the sections that decide what tox passes on. An environment's own `pass_env` replaces the inherited."""
     sections = list(_TOX_SECTIONS)
-    for name in filter(os.path.isfile, _TOX_FILES):
+    for name in _tox_files():
         header = None
         with suppress(OSError), open(name, encoding="utf-8-sig", errors="replace") as file:
             for line in file.read(_TOX_BYTES_MAX).splitlines():
                 if line.startswith("["):
                     header = _TOX_ENVIRONMENT.match(line)
                 elif header and _TOX_PASS_ENV.match(line.lstrip()):
-                    sections.append(re.sub("[\"']", "", header[1]))
+                    generated = _generated_sections(re.sub("[\"' ]", "", header[1]))
+                    sections += islice(generated, _TOX_SECTIONS_MAX - len(sections))
     return sections
+
+
+def _tox_files() -> list[Path]:
+    """Return the files that may configure tox, from the nearest folder at or above the current one that has any."""
+    with suppress(OSError):
+        current = Path(getcwd())
+        for folder in (current, *current.parents):
+            if files := [folder / name for name in _TOX_FILES if os.path.isfile(folder / name)]:
+                return files
+    return []
+
+
+def _generated_sections(header: str) -> Iterator[str]:
+    """Return the sections for which a header such as `testenv:py{310,311}` stands."""
+    choices = [part.split(",") for part in re.split("[{}]", header)]
+    return map("".join, product(*choices))
 
 
 def extended(value: str, separator: str, addition: str) -> str:

@@ -33,6 +33,7 @@ TOX_FILES = {
     "env_run_base": ("tox.toml", f"[env_run_base]\n{TOX_TABLE}"),
     "tool.tox.env_run_base": ("pyproject.toml", f"[tool.tox.env_run_base]\n{TOX_TABLE}"),
     "testenv:py": ("tox.ini", f"[testenv]\n{TOX_SECTION}\n[testenv:py]\npassenv = OTHER"),
+    "testenv:a-c": ("tox.ini", f"[tox]\nenv_list = a-c\n[testenv:a-{{b, c}}]\n{TOX_SECTION}\npassenv = OTHER"),
     "tool.tox.env.py": ("pyproject.toml", f'[tool.tox.env."py"]\n{TOX_TABLE}\npass_env = ["OTHER"]'),
 }
 WITH_SDK_V2 = """
@@ -95,15 +96,16 @@ def test_a_version_of_pytest_works_or_is_named(tmp_path, version, text):
     )
 
 
-@pytest.mark.parametrize("section", TOX_FILES)
-def test_tox_passes_the_variables_on_beside_the_users_own(tmp_path, section):
+@pytest.mark.parametrize(("section", "below"), [*((each, "") for each in TOX_FILES), ("testenv:py", "tests")])
+def test_tox_passes_the_variables_on_beside_the_users_own(tmp_path, section, below):
     tox = installed(Client("tox", "", python=("tox",))) / "bin/tox"
     name, text = TOX_FILES[section]
     (tmp_path / name).write_text(text)
     own = ("env", "MINE=mine", f"TOX_OVERRIDE={section}.pass_env+=MINE", "VIRTUALENV_NO_SEED=1")
     starts = f"import os; os.execvp('env', {[*own, sys.executable, '-m', 'trizone', 'run', '--port=0', str(tox)]})"
-    (tmp_path / "starts.py").write_text(starts)
-    shown = [each.split() for each in run_python(tmp_path, "starts").stdout.splitlines() if each.startswith("got")]
+    (folder := tmp_path / below).mkdir(exist_ok=True)
+    (folder / "starts.py").write_text(starts)
+    shown = [each.split() for each in run_python(folder, "starts").stdout.splitlines() if each.startswith("got")]
     assert [(each[1][:16], *each[2:]) for each in shown] == [("http://127.0.0.1", os.devnull, "mine")]
 
 
