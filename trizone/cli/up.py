@@ -398,7 +398,7 @@ def _run_pytest(arguments: argparse.Namespace, command: list[str]) -> int:
         options.append("--trizone-ci")
     if not command or command[0].startswith("-"):
         command = ["pytest", *command]
-    return run_pytest(command, options, needs_plugin=arguments.ci)
+    return run_pytest(command, options, for_ci=arguments.ci)
 
 
 def add_console_port(command: Parser) -> None:

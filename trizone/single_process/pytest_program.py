@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import shlex
 import shutil
 import sys
 from collections.abc import Mapping, Sequence
@@ -14,7 +13,7 @@ from typing import Final
 
 import trizone
 from trizone.launcher.parent import import_path
-from trizone.local.aws_environment import extended, through_task_runners
+from trizone.local.aws_environment import DUMMY_KEY, NO_OTHER_KEYS, extended, through_task_runners, without_hidden
 from trizone.local.progress import warn
 from trizone.local.temporary import temporary_folder
 from trizone.single_process.user_command import run_command
@@ -22,28 +21,30 @@ from trizone.suites import outside
 
 MODULE: Final = "trizone_outside"
 NOT_LOADED: Final = (
-    "no pytest has loaded Trizone's plugin. The command must run pytest, and keep PYTHONPATH, PYTEST_PLUGINS and "
-    "PYTEST_ADDOPTS."
+    "no pytest has loaded Trizone's plugin. The command must run pytest, and keep PYTHONPATH and PYTEST_PLUGINS."
 )
 
 
-def run_pytest(command: Sequence[str], options: Sequence[str], *, needs_plugin: bool) -> int:
+def run_pytest(command: Sequence[str], options: Sequence[str], *, for_ci: bool) -> int:
     """Run the command, whose pytest gets the plugin with these options. Return its exit code. Raises CommandError."""
     with temporary_folder() as folder:
         shutil.copyfile(outside.__file__, folder / f"{MODULE}.py")
         settings = {"package": trizone.__path__[0], "python": sys.executable, "python_path": import_path()}
-        (folder / outside.SETTINGS_FILE).write_text(json.dumps(settings))
-        code = asyncio.run(run_command(command, _environment(os.environ, folder, options)))
+        (folder / outside.SETTINGS_FILE).write_text(json.dumps({**settings, "options": options}))
+        code = asyncio.run(run_command(command, _environment(os.environ, folder, hides_keys=for_ci)))
         if (folder / outside.LOADED_FILE).exists():
             return code
-    warn(f"{'Error' if needs_plugin else 'Warning'}: {NOT_LOADED}")
-    return code or int(needs_plugin)
+    warn(f"{'Error' if for_ci else 'Warning'}: {NOT_LOADED}")
+    return code or int(for_ci)
 
 
-def _environment(inherited: Mapping[str, str], folder: Path, options: Sequence[str]) -> dict[str, str]:
+def _environment(inherited: Mapping[str, str], folder: Path, *, hides_keys: bool) -> dict[str, str]:
     variables = {
         "PYTHONPATH": extended(inherited.get("PYTHONPATH", ""), os.pathsep, str(folder)),
         "PYTEST_PLUGINS": extended(inherited.get("PYTEST_PLUGINS", ""), ",", MODULE),
-        "PYTEST_ADDOPTS": extended(inherited.get("PYTEST_ADDOPTS", ""), " ", shlex.join(options)),
     }
-    return {**inherited, **variables, **through_task_runners(inherited, variables)}
+    kept = {name: value for name, value in inherited.items() if name != outside.INSIDE_A_TEST}
+    if hides_keys:  # the command may run other programs before and after pytest
+        kept = without_hidden(kept)
+        variables |= NO_OTHER_KEYS | DUMMY_KEY
+    return kept | variables | through_task_runners(kept, variables)

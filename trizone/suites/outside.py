@@ -7,6 +7,7 @@ only the `PORTABLE` modules from Trizone's installation, and the server runs in 
 from __future__ import annotations
 
 import json
+import os
 import sys
 from collections.abc import Sequence
 from importlib import import_module
@@ -30,7 +31,8 @@ PORTABLE: Final = (
 """These need only Python 3.10 and its standard library, besides the project's pytest and botocore."""
 PLUGIN: Final = "trizone.pytest_plugin"
 SETTINGS_FILE: Final = "trizone.json"
-"""Beside the copy. It has the `package`'s folder, and the `python` and `python_path` that run the server."""
+"""Beside the copy. It has the `package`'s folder, the server's `python` and `python_path`, and pytest's `options`."""
+INSIDE_A_TEST: Final = "PYTEST_CURRENT_TEST"
 LOADED_FILE: Final = "loaded"
 """Appears beside the copy when a pytest has loaded it."""
 NEEDS_INSTALLATION: Final = (
@@ -64,15 +66,27 @@ class _PortableFinder:
         return spec
 
 
+class _AddedOptions:
+    """Adds to pytest's arguments. PYTEST_ADDOPTS would not do: a script that sets it would run without Trizone."""
+
+    def __init__(self, options: list[str]) -> None:
+        self._options = options
+
+    def pytest_load_initial_conftests(self, early_config: Any, parser: Any, args: list[str]) -> None:
+        args[:0] = self._options
+        for name, value in vars(parser.parse_known_args(args)).items():
+            if name.startswith("trizone"):
+                setattr(early_config.known_args_namespace, name, value)
+
+
 def pytest_addoption(pluginmanager: Any) -> None:
     """Register the plugin, unless pytest has it. The project's own installation of Trizone takes precedence."""
     if sys.version_info < (3, 10):  # noqa: UP036 (this runs in the project's Python)
         sys.exit(f"Trizone's plugin needs Python 3.10 or later, and {sys.executable} is older.")
-    folder = Path(__file__).parent
-    (folder / LOADED_FILE).touch()
+    Path(__file__).with_name(LOADED_FILE).touch()
+    settings = json.loads(Path(__file__).with_name(SETTINGS_FILE).read_bytes())
     installed = find_spec("trizone")
     if installed is None or installed.origin is None:  # a folder without __init__.py may be a clone of Trizone
-        settings = json.loads((folder / SETTINGS_FILE).read_bytes())
         sys.meta_path.insert(0, _PortableFinder(Path(settings["package"])))
         from trizone.suites.child import ServerProcess
 
@@ -80,3 +94,5 @@ def pytest_addoption(pluginmanager: Any) -> None:
     plugin = import_module(PLUGIN)
     if not pluginmanager.is_registered(plugin):
         pluginmanager.register(plugin, PLUGIN)
+    if INSIDE_A_TEST not in os.environ:  # a pytest that a test starts is a child like any other
+        pluginmanager.register(_AddedOptions(settings["options"]))  # the last plugin's hooks run first

@@ -18,6 +18,12 @@ def test_it():
     with pytest.raises(ImportError, match="needs Trizone in the project's own environment"):
         import trizone.router
 """
+STARTS_PYTEST = """
+import shop, subprocess, sys
+def test_it():
+    shop.tables()
+    subprocess.run([sys.executable, "-S", "-m", "pytest", "inner.py"], check=True)
+"""
 
 
 @pytest.mark.extended
@@ -47,3 +53,29 @@ def test_an_installed_plugin_is_loaded_once(tmp_path, autoloads):
 def test_a_run_that_cannot_work_says_why(tmp_path, words, code, text):
     done = run_python(tmp_path, *RUN, *words)
     assert (done.returncode, text in done.stdout) == (code, True), done.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("more", ["", "-p xdist -n1"])
+def test_a_command_may_set_its_own_options_for_pytest(tmp_path, more):
+    (tmp_path / "conftest.py").write_text("import trizone.suite\ntrizone.suite.server()")
+    (tmp_path / "test_it.py").write_text("import shop\ndef test_it(): assert shop.tables() == []")
+    output = run_suite(tmp_path, *RUN, "--", "sh", "-c", f"PYTEST_ADDOPTS=-x {WITHOUT_TRIZONE} {more}")
+    assert "Trizone served 1 request.\n1 passed" in output, output
+
+
+@pytest.mark.slow
+def test_a_pytest_that_a_test_starts_gets_no_options(tmp_path):
+    (tmp_path / "inner.py").write_text("def test_it(): pass")
+    (tmp_path / "test_it.py").write_text(STARTS_PYTEST)
+    output = run_suite(tmp_path, *RUN, "--ci", "--", "sh", "-c", WITHOUT_TRIZONE)
+    assert "Trizone served 1 request.\n1 passed" in output, output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("options", "key"), [((), "private"), (("--ci",), "any")])
+def test_a_run_for_ci_hides_keys_from_the_whole_command(tmp_path, options, key):
+    (tmp_path / ".aws").mkdir()
+    (tmp_path / ".aws/credentials").write_text("[default]\naws_access_key_id = private\naws_secret_access_key = b\n")
+    shows = "import boto3; print('key', boto3.Session().get_credentials().access_key)"
+    assert f"key {key}" in run_python(tmp_path, *RUN, *options, "--", sys.executable, "-c", shows).stdout
