@@ -118,6 +118,7 @@ def test_wrong_settings_are_errors_only_if_they_are_asked_for(tmp_path, text, ca
         (["sst.config.ts"], "sst.config.ts", 'dynamodb: "http://here:1"'),
         (["sst.config.ts", ".sst/dist/manifest.json"], ".", "SST 3"),
         (["cdk.json", "app.ts", "state.tf"], "app.ts", "cdk synth"),
+        ([], "absent.tf", "No such file"),
     ],
 )
 def test_projects_of_other_tools_get_advice_for_that_tool(tmp_path, files, given, advice):

@@ -36,6 +36,8 @@ _SST: Final = (
 
 def check_tool(path: Path, endpoint: str) -> None:
     """Raise TemplateError with advice if the file or folder is of Terraform, Pulumi or SST 3."""
+    if not os.path.exists(path):
+        return
     names = _names_in(path) if os.path.isdir(path) else [path.name]
     if any(name.endswith(_TERRAFORM_SUFFIXES) or name == "cdktf.json" for name in names):
         advice = _TERRAFORM
