@@ -20,7 +20,7 @@ from trizone.suites.patches import Patches
 from trizone.suites.redirect import Redirect
 from trizone.suites.summary import count_line, refusal_lines
 
-ADVICE: Final = "These tests do not call DynamoDB, or they replace botocore's clients with mocks."
+ADVICE: Final = "These tests do not call DynamoDB, are marked trizone_off, or replace botocore's clients with mocks."
 SERVER_ENDED: Final = "Trizone's server ended before the tests did, so its requests are not counted."
 OFF: Final = "trizone_off"
 """The marker, and the attribute of a test or its class, that leaves it to its mock."""
