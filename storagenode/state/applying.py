@@ -202,6 +202,7 @@ class WriteBatchBuilder:
                 self._write(key, stored, old_size, position)
             return
         self.batch.items.update(zip(command.keys, command.stored, strict=True))
+        self.batch.has_blocks = True
         self._items += command.old_sizes.count(0)
         self._size += command.size - sum(command.old_sizes)
         self._stamp = max(self._stamp, command.stamp)

@@ -223,10 +223,13 @@ class LmdbStore:
         is_encrypted = self.encrypted or batch.encrypts
         rows = _EncryptedWrites(writing, self.keys) if is_encrypted else writing
         put, replace, pop, tally_changes = writing.put, rows.replace, rows.pop, tallies.TallyChanges()
-        for item, value in sorted(batch.items.items()):  # neighbours share pages in the CPU's cache
-            key = layout.ITEM + item
-            before = pop(key) if value is None else replace(key, value)
-            moved.append((key, item_moved(key, before, value)))
+        if batch.has_blocks and self._may_append(batch, writing):
+            moved = self._append(batch, writing, is_encrypted=is_encrypted)
+        else:
+            for item, value in sorted(batch.items.items()):  # neighbours share pages in the CPU's cache
+                key = layout.ITEM + item
+                before = pop(key) if value is None else replace(key, value)
+                moved.append((key, item_moved(key, before, value)))
         for key, value in layout.other_rows(batch):
             stored = self.keys.encrypt(key, value) if is_encrypted and value is not None else value
             before = writing.pop(key) if stored is None else writing.replace(key, stored)
@@ -248,6 +251,23 @@ class LmdbStore:
             _delete_old_changes(writing, batch.forget_changes_to, layout.changes_to_forget(batch), tally_changes)
         tally_changes.write(writing, batch.applied.position)
         return row_sum, moved
+
+    def _may_append(self, batch: WriteBatch, writing: lmdb.Transaction[bytes]) -> bool:
+        """Return whether the store is in LMDB, and all the batch's items sort behind its last row."""
+        if not batch.items or isinstance(self._environment, MemoryEnvironment):
+            return False
+        with writing.cursor() as cursor:
+            return cursor.last() and cursor.key() < layout.ITEM + min(batch.items)
+
+    def _append(self, batch: WriteBatch, writing: lmdb.Transaction[bytes], *, is_encrypted: bool) -> Moved:
+        """Write the items behind the last row. That takes half the time of inserting them, and fills each page."""
+        rows = [(layout.ITEM + item, value) for item, value in sorted(batch.items.items()) if value is not None]
+        stored = [(key, self.keys.encrypt(key, value)) for key, value in rows] if is_encrypted else rows
+        with writing.cursor() as cursor:
+            _, added = cursor.putmulti(stored, append=True)
+        if added != len(rows):
+            raise StoreBroken("a damaged page has rows out of order")
+        return [(key, item_moved(key, None, value)) for key, value in rows]
 
     def row_sum(self) -> int:
         """Return the sum of the rows' hashes, from memory."""

@@ -73,6 +73,8 @@ class WriteBatch:
     """Change rows up to this position are deleted, some per write."""
     encrypts: bool = False
     """The store, which has never held an item, is encrypted from this write on."""
+    has_blocks: bool = False
+    """The items come from a load in key order, so they may well follow all rows of the store."""
 
     def set_operation_ids(self, stamp_ms: int, ids: Sequence[int], positions: Sequence[int]) -> None:
         """Set the ids of this batch's entries, as in `OperationIdRow`. Without any id nothing is kept."""

@@ -97,9 +97,10 @@ async def items_at(folder: TableFolder, contents: Contents, keys: KeyRange) -> A
         changed_keys, merged_count = sorted(changes), 0
         async for rows in _snapshot_rows(folder, cipher, runs, part):
             end = bisect_right(changed_keys, rows[-1][0])
-            merged = dict(rows) | {key: changes[key][_AFTER] for key in changed_keys[merged_count:end]}
+            changed = {key: changes[key][_AFTER] for key in changed_keys[merged_count:end]}
             merged_count = end
-            for page in _pages(_items(sorted(merged.items()))):
+            merged = sorted((dict(rows) | changed).items()) if changed else rows
+            for page in _pages(_items(merged)):
                 yield page
         # These changed keys lie behind the snapshot's last row in this range.
         for page in _pages(_items((key, changes[key][_AFTER]) for key in changed_keys[merged_count:])):

@@ -30,6 +30,8 @@ RUNS_MAX: Final = 256
 """The same for small rows, whose objects take far more memory than their bytes."""
 PAGE_ROWS = 512
 """Merging takes at most about this many rows at a time."""
+RUN_PAGE_ROWS_MIN: Final = 8
+"""Each page costs a pass over all runs. With fewer rows of each, many runs would give tiny pages."""
 
 _key: Final = itemgetter(0)
 
@@ -148,7 +150,7 @@ def _chunks(rows: list[BlockRow]) -> Iterator[list[BlockRow]]:
 
 def _take_lowest(runs: Sequence[_SortedRun]) -> list[BlockRow]:
     """Remove and return the rows that no row of a later chunk can precede. Later runs replace earlier ones' rows."""
-    each_max = max(1, PAGE_ROWS // len(runs))
+    each_max = max(RUN_PAGE_ROWS_MIN, PAGE_ROWS // len(runs))
     bound = min(run.rows[min(each_max, len(run.rows)) - 1][0] for run in runs)
     taken: dict[bytes, BlockRow] = {}
     for run in runs:
