@@ -61,7 +61,6 @@ class Environment:
         self._scans: set[object] = set()
         self._syncing = threading.Lock()
         self.checkpoints: Checkpoints | None = None
-        self._checkpoints_seen = 0
 
     def keep_checkpoints(self, disk: Disk, folder: str) -> Checkpoints:
         """Allow checkpoints, now that the file is a replica's own in `folder`. Resume them before any write."""
@@ -220,18 +219,17 @@ class Environment:
         return (self._lmdb.info()["last_pgno"] + 1) * self._page_bytes
 
     def _grow_if_idle(self, file_bytes: int) -> None:
+        """Resize the map if that is due, and neither ends a read nor needs a sync."""
         size = wanted_map_bytes(self.map_bytes, file_bytes)
-        if not self._is_cheap_to_unpin() or size == self.map_bytes or self._scans or self._syncing.locked():
+        if size == self.map_bytes or self._scans or self._syncing.locked():
             return
-        if all(copy.closed for copy in self._copies) and has_address_space(size):
+        if not (all(copy.closed for copy in self._copies) and has_address_space(size)):
+            return
+        checkpoints = self.checkpoints
+        if checkpoints is not None and checkpoints.is_pinning and not checkpoints.is_current:
+            checkpoints.delays_resize = True
+        else:
             self._resize(size)
-
-    def _is_cheap_to_unpin(self) -> bool:
-        """A resize syncs a pinned store on the writer's thread, so it waits until a checkpoint has just done most."""
-        if self.checkpoints is None or not self.checkpoints.is_pinning:
-            return True
-        seen, self._checkpoints_seen = self._checkpoints_seen, self.checkpoints.taken
-        return seen != self._checkpoints_seen or self.checkpoints.is_current
 
     def _grow_now(self, end_scans: Callable[[], None]) -> None:
         size = GROWTH * self.map_bytes

@@ -92,7 +92,8 @@ class Checkpointing:
         except (StoreBroken, StoreFull) as error:
             self._cannot_read(hosted, error)
             return None
-        store = Unsaved(live, pinned, checkpoints.is_pinning, now - seen.unsaved_since, now - seen.applied_at)
+        age_s, idle_s = now - seen.unsaved_since, now - seen.applied_at
+        store = Unsaved(live, pinned, checkpoints.is_pinning, age_s, idle_s, checkpoints.delays_resize)
         action = self._schedule.decide(store, short_of_space=self._parts.space.short)
         if action is CheckpointStep.TAKE and hosted is not self._syncing:
             self._due[hosted.partition_id] = pinned / self._schedule.budget_bytes(live)

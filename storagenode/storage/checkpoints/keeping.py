@@ -44,6 +44,8 @@ class Checkpoints:
         self.recorded = 0
         """The id of the transaction whose record is durable, or 0."""
         self.taken = 0
+        self.delays_resize = False
+        """The environment sets it if the map should grow, which would have to sync the store to keep the pin."""
         self._disk, self._folder, self._page_bytes = disk, folder, page_bytes
         self._begin_pin = pin
         self._pin: PinnedState | None = (
@@ -136,6 +138,7 @@ class Checkpoints:
     def revoke(self) -> None:
         """Give up the checkpoint, so that its pages can be reused. For any thread. After an error they stay pinned."""
         with self._lock:
+            self.delays_resize = False
             self._cancel_next()
             if self._pin is not None:
                 self.recorded = 0
@@ -203,6 +206,7 @@ class Checkpoints:
             pin.abort()
 
     def _release(self) -> None:
+        self.delays_resize = False
         pin, self._pin = self._pin, None
         if pin is not None:
             pin.abort()

@@ -33,6 +33,8 @@ class Unsaved(NamedTuple):
     """Since the first such write, or since a revocation."""
     idle_s: float
     """Since it last applied an entry."""
+    delays_resize: bool = False
+    """Whether its map waits for the end of the pin."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +63,8 @@ class Schedule:
             return CheckpointStep.REVOKE
         if store.idle_s >= self.idle_s:
             return CheckpointStep.TAKE
+        if store.delays_resize and store.is_pinning:
+            return CheckpointStep.REVOKE
         if short_of_space:
             return CheckpointStep.REVOKE if store.is_pinning else None
         if store.age_s >= (self.pause_s if is_large and not store.is_pinning else self.age_max_s):

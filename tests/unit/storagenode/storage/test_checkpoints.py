@@ -69,6 +69,22 @@ def test_a_file_stops_growing_while_its_checkpoints_advance(store):
     assert sizes[-1] < 1.1 * sizes[3]
 
 
+def test_no_write_syncs_for_a_resize_which_waits_for_a_revocation_instead(disk, store):
+    environment, checkpoints = store._environment, store.checkpoints
+    wanted = 2 * environment.map_bytes
+    finish = checkpoints.begin()
+    overwrite(store, 1)
+    finish()
+    with patch("trizone.storagenode.storage.lmdb_environment.wanted_map_bytes", return_value=wanted):
+        with patch.object(disk, "before", side_effect=AssertionError):
+            overwrite(store, 2)
+        assert (checkpoints.delays_resize, environment.map_bytes < wanted) == (True, True)
+        checkpoints.revoke()
+        with patch.object(disk, "before", side_effect=AssertionError):
+            overwrite(store, 1)
+    assert (checkpoints.delays_resize, environment.map_bytes) == (False, wanted)
+
+
 def test_a_write_without_space_takes_the_pinned_pages(store):
     overwrite(store, 20)
     environment = store._environment
@@ -164,6 +180,8 @@ def test_checkpoints_are_forgotten_once_an_older_release_has_run(stores, store):
         (Unsaved(1024 * MIB, 33 * MIB, True, 1, 0), False, CheckpointStep.TAKE),
         (Unsaved(1024 * MIB, MIB, True, 1, 0), True, CheckpointStep.REVOKE),
         (Unsaved(1024 * MIB, 600 * MIB, True, 1, 0), False, CheckpointStep.REVOKE),
+        (Unsaved(1024 * MIB, MIB, True, 1, 0, delays_resize=True), False, CheckpointStep.REVOKE),
+        (Unsaved(1024 * MIB, 0, False, 2, 0, delays_resize=True), False, CheckpointStep.TAKE),
         (Unsaved(10240 * MIB, 65 * MIB, True, 1, 0), False, CheckpointStep.TAKE),
     ],
 )
