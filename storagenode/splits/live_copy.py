@@ -88,7 +88,8 @@ class LiveCopy:
         for _ in range(STEPS_AT_ONCE - 1):
             if self._unpaced_bytes < owed:
                 self._unpaced_bytes += rows.step()
-        if rows.complete or rows.copied_bytes - self._synced_bytes >= SYNC_BYTES:
+        sync_bytes = SYNC_BYTES if self._unpaced_bytes < owed else share.step_size(SYNC_BYTES)
+        if rows.complete or rows.copied_bytes - self._synced_bytes >= sync_bytes:
             self._synced_bytes = rows.copied_bytes
             for each in self.staged:
                 await self._executor.run(each.store.sync)

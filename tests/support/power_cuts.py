@@ -52,6 +52,9 @@ class WatchedFile:
         self._disk.before("truncate", self._path)
         self._file.truncate(length)
 
+    def write_back(self, _start):
+        """Nothing becomes durable."""
+
     def sync(self):
         self._disk.before("sync", self._path)
         self._inode.durable, self._inode.later = self._file.read_at(0, self._file.size()), []

@@ -55,6 +55,7 @@ class Checkpoints:
         self._lock = threading.RLock()  # for both pins and the record; a long sync runs without it
         self._freed: dict[int, int] = {}  # by pinned transaction: the pages that were freed since
         self._counted_to = 0
+        self._synced_bytes = 0  # the file's size at its last sync
         self._names_are_durable = False
         self._failure: StoreBroken | None = None
 
@@ -120,6 +121,8 @@ class Checkpoints:
         """Sync through a descriptor of its own, because py-lmdb would hold up resizes and the closing meanwhile."""
         with _errors(), closing(self._disk.open(f"{self._folder}/{DATA_FILE}")) as data:
             try:
+                data.write_back(self._synced_bytes)
+                self._synced_bytes = data.size()
                 data.sync()
             except OSError as error:  # even for lack of space: the kernel may have dropped the pages, and says so once
                 self._failure = StoreBroken(str(error))

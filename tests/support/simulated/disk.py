@@ -77,6 +77,10 @@ class SimulatedFile:
         self._disk.check("read", self._path)
         return bytes(self._inode.data[offset : offset + length])
 
+    def write_back(self, _start: int) -> None:
+        """Nothing becomes durable."""
+        self._check_open()
+
     def sync(self) -> None:
         """Make the contents durable.
 

@@ -26,6 +26,7 @@ from trizone.cluster.objects.store import (
 )
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.system.files import FINDER_FILE, sync_file
+from trizone.cluster.system.write_back import write_back
 
 T = TypeVar("T")
 _PARTIAL = ".trizone-partial"
@@ -104,6 +105,7 @@ class FolderStore:
             with temporary.open("xb") as file:
                 file.write(data)
                 file.flush()
+                write_back(file.fileno())
                 sync_file(file.fileno())
                 status = os.fstat(file.fileno())
             temporary.replace(path)

@@ -35,6 +35,10 @@ class File(Protocol):
         """Make all writes durable (fdatasync). After an OSError the written data cannot be trusted."""
         ...
 
+    def write_back(self, start: int) -> None:
+        """Prepare a large sync of the bytes from `start` on, so that it delays others less. Fails as `sync` does."""
+        ...
+
     def size(self) -> int:
         """Length in bytes."""
         ...

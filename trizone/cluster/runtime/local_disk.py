@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from trizone.cluster.runtime.disk import Volume
 from trizone.cluster.system.files import FINDER_FILE, allocate, mount_id, sync_data, sync_directory
+from trizone.cluster.system.write_back import write_back
 from trizone.cluster.system.kernel import kernel_boot_id
 
 _PROCESS_ID = uuid.uuid4().hex
@@ -46,6 +47,10 @@ class LocalFile:
     def sync(self) -> None:
         """Make the content and the length durable."""
         sync_data(self._descriptor)
+
+    def write_back(self, start: int) -> None:
+        """Send the pages from `start` on to the disk in slices."""
+        write_back(self._descriptor, start)
 
     def size(self) -> int:
         """Length in bytes."""

@@ -16,7 +16,7 @@ _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 def c_function(name: str) -> Any:
     """A function of the C library, or None if it has none of this name."""
-    return getattr(ctypes.CDLL(None), name, None)
+    return getattr(ctypes.CDLL(None, use_errno=True), name, None)
 
 
 @cache
