@@ -44,8 +44,10 @@ from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verifi
 
 ITEMS_MIN = 1024
 """A partition with fewer items is backfilled by touches, which need fewer messages."""
-STAGES, STAGES_MAX = 2, 32
+STAGES, STAGES_MAX = 1, 32
 """Each stage costs a walk over the store. A failure loses the open stage, and makes the next ones half as large."""
+RESUMED_STAGES: Final = 8
+"""A leader that inherits an open round begins with so many, so that a backfill ends while leaders keep changing."""
 HELD_ENTRIES_MAX = 100_000
 """A round ends early once the changes of so many entries wait for it, since they take space."""
 READ_ROWS, READ_BYTES = 192, 512 << 10
@@ -96,6 +98,7 @@ class BlockFill:
         self._has_decided = False
         self._task: asyncio.Task[None] | None = None
         if (fill := feed.reader.fill) is not None and fill.is_loading:
+            self._stages = RESUMED_STAGES
             self.holds_changes = True
             self._task = shared.tasks.essential(self._close_round(fill.position))
 
