@@ -29,7 +29,7 @@ UPLOADS_PER_SECOND = 36
 """Of a few changes, over all tables. Each costs a run, a manifest and their checks, however small it is."""
 UPLOAD_WAIT_MAX_S: Final = 12.0
 """Nodes keep a change for two uploads, and count it as a backlog after 30 s."""
-JOBS_SHARE: Final = 0.2
+JOBS_SHARE: Final = 0.4
 """The share of auto-admin's time that snapshots and backups get beside clients."""
 SHORT_GRACE_S = 60.0
 SHORT_OF_SPACE_S: Final = 600.0

@@ -21,7 +21,7 @@ The state persists for a while, because requests that are starved of CPU do not 
 """
 BUSY_SHARE: Final = 0.25
 """The share of its time above which fewer, heavier requests make the node busy."""
-BACKGROUND_SHARE: Final = 0.1
+BACKGROUND_SHARE: Final = 0.25
 """The share of the node's time that background requests get beside clients. Its own jobs get as much again."""
 WAITING_BYTES_MAX: Final = 32 << 20
 """The memory of all queued requests. Beyond it, the node reads only from streams that have little queued."""

@@ -22,8 +22,8 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 
-BLOCK_BYTES, BLOCK_ROWS = 256 << 10, 512
-BLOCKS_IN_FLIGHT: Final = 6
+BLOCK_BYTES, BLOCK_ROWS = 512 << 10, 1024
+BLOCKS_IN_FLIGHT: Final = 4
 """Beside clients, blocks are smaller, and only one is in flight."""
 RETRY_INTERVAL_S: Final = 0.1
 
