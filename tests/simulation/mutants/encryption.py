@@ -119,7 +119,7 @@ def missing_key_is_damage():
 
     with (
         patch.object(ReplicaKeys, "require", broken),
-        patch.object(scrub, "_may_be_checked", lambda hosted: not (hosted.dropped or hosted.health.is_damaged)),
+        patch.object(scrub, "may_be_checked", lambda hosted: not (hosted.dropped or hosted.health.is_damaged)),
     ):
         yield
 
