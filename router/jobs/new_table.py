@@ -23,6 +23,7 @@ from trizone.dynamo.table import Table, encode_table
 from trizone.router.jobs.run import JobFailedError, JobRun
 
 INDEX_WAIT_MS: Final = 200
+INDEX_NOTE_AFTER_S: Final = 5.0
 INDEX_LAG_BYTES = 4 << 20
 """A load waits for the table's indexes after so many bytes. Until they have an item, its partition stores it twice."""
 
@@ -91,6 +92,8 @@ async def finish_load(run: JobRun, size: int) -> None:
     Raises TableDeletedError.
     """
     context = run.context
+    if not context.table(run.job.table).loading:  # an earlier run has opened it
+        return
     await _await_indexes(run)
     if size >= store_checks.CHECKED_BYTES_MIN and loads_blocks(run):
         indexes = [index.table for index in context.table(run.job.table).derived_indexes]
@@ -101,20 +104,31 @@ async def finish_load(run: JobRun, size: int) -> None:
 
 async def _await_indexes(run: JobRun) -> None:
     """Wait until each partition's writes have reached all of the table's global and vector indexes."""
+    for index in run.context.table(run.job.table).derived_indexes:
+        await _await_index(run, index.table, index.name)
+
+
+async def _await_index(run: JobRun, index_table: int, name: str) -> None:
+    """Wait for one index, and say so in the job's note if that takes long."""
     context, table = run.context, run.context.table(run.job.table)
+    lacking: dict[int, int] = {}  # by partition: the position that the index still lacks, or 0
 
-    async def wait(partition: Partition) -> None:
-        for index in table.derived_indexes:
-            index_wait = storage_pb2.IndexWait(index_table=index.table, wait_ms=INDEX_WAIT_MS)
-            while True:
-                next_at = context.clock.boottime() + INDEX_WAIT_MS / 1000
-                call = Call.to(partition, table, storage_pb2.Statistics(index_wait=index_wait))
-                index_wait.position = (await context.executor.call(call)).statistics.index_lacks
-                if not index_wait.position:
-                    break
-                await asyncio.sleep(next_at - context.clock.boottime())
+    async def lacks_writes(partition: Partition) -> bool:
+        if (position := lacking.get(partition.id)) != 0:
+            wait = storage_pb2.IndexWait(index_table=index_table, position=position, wait_ms=INDEX_WAIT_MS)
+            reply = await context.executor.call(Call.to(partition, table, storage_pb2.Statistics(index_wait=wait)))
+            lacking[partition.id] = reply.statistics.index_lacks
+        return lacking[partition.id] != 0
 
-    await fan_out(context.executor, table.id, wait)
+    note = f"waiting for the index {name}"
+    began = asked_at = context.clock.boottime()
+    while any(await fan_out(context.executor, table.id, lacks_writes)):
+        if asked_at - began >= INDEX_NOTE_AFTER_S:
+            run.job = replace(run.job, note=note)
+        await asyncio.sleep(asked_at + INDEX_WAIT_MS / 1000 - context.clock.boottime())
+        asked_at = context.clock.boottime()
+    if run.job.note == note:
+        run.job = replace(run.job, note="")
 
 
 async def open_table(run: JobRun, **settings: object) -> None:

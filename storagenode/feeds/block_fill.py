@@ -47,7 +47,9 @@ ITEMS_MIN = 1024
 STAGES, STAGES_MAX = 1, 32
 """Each stage costs a walk over the store. A failure loses the open stage, and makes the next ones half as large."""
 RESUMED_STAGES: Final = 8
-"""A leader that inherits an open round begins with so many, so that a backfill ends while leaders keep changing."""
+"""A leader that continues another's backfill begins with so many, so that the next change of leaders loses less."""
+STAGE_WAIT_MAX_S: Final = 30.0
+"""A stage ends early if the index lags for this long, because an open stage keeps the store from being compacted."""
 HELD_ENTRIES_MAX = 100_000
 """A round ends early once the changes of so many entries wait for it, since they take space."""
 READ_ROWS, READ_BYTES = 192, 512 << 10
@@ -92,13 +94,14 @@ class BlockFill:
         self._epoch = feed.hosted.replica.epoch
         self._machine = feed.hosted.partition
         self._scratch: Scratch | None = shared.scratch
-        self._stages = STAGES
+        fill = feed.reader.fill
+        is_resumed = fill is not None and (fill.is_loading or fill.through)
+        self._stages = RESUMED_STAGES if is_resumed else STAGES
         self._items_left = 0  # of the stage
         self._released_at = 0  # the applied position at which the last round ended
         self._has_decided = False
         self._task: asyncio.Task[None] | None = None
-        if (fill := feed.reader.fill) is not None and fill.is_loading:
-            self._stages = RESUMED_STAGES
+        if fill is not None and fill.is_loading:
             self.holds_changes = True
             self._task = shared.tasks.essential(self._close_round(fill.position))
 
@@ -153,19 +156,26 @@ class BlockFill:
         self._items_left = hosted.partition.applied.items // self._stages + ITEMS_MIN
         try:
             while not is_done and self._items_left > 0:
-                await self._await_held_changes()
-                is_done = await self._next_round(fill.through)
+                if await self._await_held_changes():
+                    is_done = await self._next_round(fill.through)
+                elif self.through != fill.through:
+                    break
             await self._verify()
         finally:
             hosted.unverified_copies.discard(self)
         await self._await_applied(self._log_step(self.through, done=is_done))
         return is_done
 
-    async def _await_held_changes(self) -> None:
-        """Wait until the index has the changes that the last round has held."""
+    async def _await_held_changes(self) -> bool:
+        """Wait until the index has the changes that the last round has held. Return False after `STAGE_WAIT_MAX_S`."""
+        clock = self._shared.share.clock
+        deadline = clock.boottime() + STAGE_WAIT_MAX_S
         while self._feed.confirmed < max(self._fill().position, self._released_at):
+            if clock.boottime() >= deadline:
+                return False
             await asyncio.sleep(PAUSE_MIN_S)
             self._check()
+        return True
 
     async def _next_round(self, verified_through: bytes) -> bool:
         """Take the four steps of one round, and return whether no item is left."""

@@ -149,6 +149,8 @@ class Environment:
             reading = self._begin()
         write = partial(write_packed, reading) if packed else partial(self._lmdb.copyfd, compact=True, txn=reading)
         copy = LmdbCopy(applied, write, reading.abort, translated)
+        if self.checkpoints is not None:
+            self.checkpoints.delays_resize = False  # now the copy does
         self._copies = [*(each for each in self._copies if not each.closed), copy]
         return copy
 

@@ -153,6 +153,7 @@ class Checkpoints:
     def unpinned(self) -> Iterator[None]:
         """Run a block that writes nothing and ends all read transactions. Only the newest state can be pinned again."""
         with self._lock:
+            self.delays_resize = False
             if self._pin is not None and not self.is_current:
                 self._take_now()
             self._cancel_next()
@@ -209,7 +210,6 @@ class Checkpoints:
             pin.abort()
 
     def _release(self) -> None:
-        self.delays_resize = False
         pin, self._pin = self._pin, None
         if pin is not None:
             pin.abort()

@@ -148,3 +148,34 @@ def test_writes_that_cut_rounds_short_cause_no_further_walks_over_the_store():
     ):
         run(story, partitions=1)
     assert (len(rounds) > 10, len(walks)) == (True, STAGES)
+
+
+def test_a_job_names_the_index_that_it_waits_for():
+    async def story(ward):
+        def notes():
+            return [job.note for job in jobs(ward) if job.kind == "import"]
+
+        with stalled_indexes_of_the_copy():
+            await start_import(ward, indexed=True)
+            assert await ward.cluster.until(lambda: notes() == ["waiting for the index groups"], 15)
+        await await_jobs(ward)
+        assert notes() == [""]
+
+    run(story, partitions=1)
+
+
+def test_a_backfill_whose_index_lags_holds_up_no_compaction():
+    async def story(ward):
+        await fill(ward)
+        with delayed(BlockLoader, "_send", 1) as begun, patch.object(IndexSender, "send"):
+            await call(ward, "UpdateTable", index_request(TABLE, "copy"))
+            assert await ward.cluster.until(lambda: begun, 10)
+            (source,) = [hosted for hosted in replicas(ward) if hosted.unverified_copies]
+            await call(ward, "PutItem", {"TableName": TABLE, "Item": {"id": {"S": "new"}, "group": {"S": "g"}}})
+            assert await ward.cluster.until(lambda: not source.unverified_copies, 10)
+            assert any(unfinished_indexes(ward.cluster))
+        await await_jobs(ward)
+        assert not any(wrong_indexes(ward.cluster))
+
+    with patch.multiple("trizone.storagenode.feeds.block_fill", HELD_ENTRIES_MAX=0, STAGE_WAIT_MAX_S=2):
+        run(story, partitions=1)

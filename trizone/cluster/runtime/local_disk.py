@@ -10,8 +10,8 @@ from collections.abc import Callable
 
 from trizone.cluster.runtime.disk import Volume
 from trizone.cluster.system.files import FINDER_FILE, allocate, mount_id, sync_data, sync_directory
-from trizone.cluster.system.write_back import write_back
 from trizone.cluster.system.kernel import kernel_boot_id
+from trizone.cluster.system.write_back import write_back
 
 _PROCESS_ID = uuid.uuid4().hex
 
