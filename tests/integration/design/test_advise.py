@@ -93,9 +93,13 @@ def warnings(report, kind):
 
 
 def workload(table):
-    """Operations with their requests. It leaves the table as it finds it: empty."""
+    """Operations with their requests. It leaves the table as it finds it: empty.
+
+    Only a key that is never written is read eventually, because a follower may lack the write before a read.
+    """
+    strong = {"ConsistentRead": True}
     named, of_c1 = {"TableName": table}, {":c": {"S": "C1"}}
-    query = {**named, "KeyConditionExpression": "customer = :c", "ExpressionAttributeValues": of_c1}
+    query = {**named, **strong, "KeyConditionExpression": "customer = :c", "ExpressionAttributeValues": of_c1}
     change = {"UpdateExpression": "SET #s = :c", "ExpressionAttributeNames": {"#s": "status"}}
     change |= {"ExpressionAttributeValues": of_c1}
     where = "WHERE customer = 'C1' AND \"day\" = 'D001'"
@@ -105,20 +109,21 @@ def workload(table):
         {"RequestItems": {table: [{"PutRequest": {"Item": order(n % 3, n)}} for n in range(2, 20)]}},
     )
     yield "update_item", {**named, "Key": key(1, 1), **change}
-    yield "get_item", {**named, "Key": key(1, 1), "ConsistentRead": True}
-    yield "batch_get_item", {"RequestItems": {table: {"Keys": [key(1, 1), key(2, 2), key(9, 9)]}}}
+    yield "get_item", {**named, "Key": key(1, 1), **strong}
+    yield "get_item", {**named, "Key": key(9, 9)}
+    yield "batch_get_item", {"RequestItems": {table: {"Keys": [key(1, 1), key(2, 2), key(9, 9)], **strong}}}
     yield "query", query
     yield "query", {**query, "IndexName": "by_amount", "Select": "ALL_ATTRIBUTES"}
-    yield "scan", named
+    yield "scan", {**named, **strong}
     for customers in ([1], range(3, 12)):  # in one partition, and in several
         puts = [{"Put": {**named, "Item": order(each, 50)}} for each in customers]
         check = {"ConditionCheck": {**named, "Key": key(1, 1), "ConditionExpression": "attribute_exists(note)"}}
         yield "transact_write_items", {"TransactItems": [*puts, check]}
         yield "transact_get_items", {"TransactItems": [{"Get": {**named, "Key": key(n, 50)}} for n in customers]}
     for condition in (where, "WHERE customer IN ['C1', 'C2', 'none']", "WHERE note = 'y'"):
-        yield "execute_statement", {"Statement": f'SELECT * FROM "{table}" {condition}'}
+        yield "execute_statement", {"Statement": f'SELECT * FROM "{table}" {condition}', **strong}
     yield "execute_statement", {"Statement": f"UPDATE \"{table}\" SET amount = 'B' {where}"}
-    yield "batch_execute_statement", {"Statements": [{"Statement": f'SELECT * FROM "{table}" {where}'}]}
+    yield "batch_execute_statement", {"Statements": [{"Statement": f'SELECT * FROM "{table}" {where}', **strong}]}
     yield "execute_transaction", {"TransactStatements": [{"Statement": f"UPDATE \"{table}\" SET amount = 'C' {where}"}]}
     yield "delete_item", {**named, "Key": key(1, 1)}
     rest = [*(key(n % 3, n) for n in range(2, 20)), *(key(n, 50) for n in (1, *range(3, 12)))]
