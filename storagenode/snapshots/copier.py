@@ -151,7 +151,8 @@ class SnapshotCopier:
             return None
         # Only the paged form keeps the intact rows of a store whose order is damaged.
         packed = self._topology().enabled(Feature.PACKED_SNAPSHOTS) and hosted.health.has_intact_rows
-        copy = hosted.store.copy(packed=packed)
+        with _reporting_damage(hosted):
+            copy = hosted.store.copy(packed=packed)
         rank = copy.applied.position, hosted.store.encrypted
         try:
             # An existing snapshot of the same state is reused. An empty store needs none.
@@ -364,16 +365,23 @@ def has_state(hosted: HostedReplica) -> bool:
 
 
 @contextlib.contextmanager
-def _frozen_walk(hosted: HostedReplica) -> Iterator[RowWalk | None]:
-    """Keep the store's present rows for their verification. Yield None if they cannot be verified."""
-    walk = None
+def _reporting_damage(hosted: HostedReplica) -> Iterator[None]:
+    """Start the replica's repair if the block meets damage in its store, and raise RowsDamaged."""
     try:
-        if hosted.health.has_intact_rows and not (hosted.locked or hosted.store.keys.missing):
-            walk = hosted.store.begin_walk(frozen=True)
+        yield
     except DAMAGE as error:
         if not is_of_system(error):
             hosted.found_damage(error)
         raise RowsDamaged(str(error)) from error
+
+
+@contextlib.contextmanager
+def _frozen_walk(hosted: HostedReplica) -> Iterator[RowWalk | None]:
+    """Keep the store's present rows for their verification. Yield None if they cannot be verified."""
+    walk = None
+    if hosted.health.has_intact_rows and not (hosted.locked or hosted.store.keys.missing):
+        with _reporting_damage(hosted):
+            walk = hosted.store.begin_walk(frozen=True)
     try:
         yield walk
     finally:

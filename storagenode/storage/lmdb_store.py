@@ -29,6 +29,7 @@ from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ENCRYPTED_KINDS, UNREADABLE, ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.integrity import tallies
+from trizone.storagenode.storage.integrity.own_rows import verify_own_rows
 from trizone.storagenode.storage.integrity.verified_reads import (
     Row,
     Transaction,
@@ -281,7 +282,14 @@ class LmdbStore:
         return walk
 
     def _rows_to_walk(self, walk: RowWalk) -> Generator[Row, None, None]:
-        return self._checked_rows(partial(reachable_rows, low=walk.low), walk.low, ALL[1])
+        low = walk.low
+
+        def read(reading: Transaction) -> Generator[Row, None, None]:
+            if low == ALL[0]:
+                verify_own_rows(reading, self.keys)
+            return reachable_rows(reading, low)
+
+        return self._checked_rows(read, low, ALL[1])
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
         """Return a function that checks the walk's next slice as it is now, and that may run in any thread."""

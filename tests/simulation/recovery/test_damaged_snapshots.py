@@ -10,6 +10,7 @@ from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, flip_row
 from tests.support.tiers import tiered
 from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.snapshot_folder import SnapshotWriter
 
 pytestmark = pytest.mark.extended
@@ -86,6 +87,23 @@ def test_an_idle_leader_replaces_a_snapshot_that_its_follower_rejects(flaw):
         assert source.node.snapshots.copier.taken == taken + 1
         await world.settle()
         world.check()
+
+    run(5, story)
+
+
+@pytest.mark.parametrize("name", ["FORMAT_KEY", "APPLIED_KEY", "SUM_KEY", "TALLIED_KEY"])
+def test_a_store_whose_own_row_is_damaged_is_repaired_instead_of_copied(name):
+    async def story(world):
+        source, other = await with_trimmed_leader(world)
+        await asyncio.sleep(1)
+        hosted, key = source.hosted_all()[0], getattr(layout, name)
+        hosted.store._on_disk().write(lambda writing: writing.put(key, writing.get(key)[::-1]), lambda: None)
+        assert not await take(source)
+        assert hosted.health.is_damaged
+        await replace_disk(world, other)
+        assert await world.cluster.until(lambda: installed(world, other.name), 30, 0.5)
+        await world.settle()
+        await world.check_items()
 
     run(5, story)
 

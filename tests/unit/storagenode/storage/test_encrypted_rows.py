@@ -20,6 +20,7 @@ from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.errors import StoreBroken, StoreLocked
+from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import Applied, WriteBatch
@@ -180,3 +181,17 @@ def test_a_lost_deferred_entry_is_damage(store, lost):
     overwrite(store, layout.deferred_key(lost), None)
     with pytest.raises(StoreBroken):
         locked.replay_some()
+
+
+@pytest.mark.parametrize("key", sorted(layout.OWN_KEYS))
+def test_a_walk_notices_damage_to_any_byte_of_a_stores_own_row(tmp_path, key):
+    with closing(LmdbStore(str(tmp_path), 1, 1)) as store:
+        store.keys = keys()
+        store.write(batch(encrypts=key == layout.ENCRYPTION_KEY))
+        store.write(WriteBatch(Applied(2), rows={layout.RELEASED_KEY: layout.checked(bytes(8))}))
+        intact = stored(store, key)
+        assert Verification(store).step()
+        for at, byte in enumerate(intact):
+            overwrite(store, key, intact[:at] + bytes([byte ^ 1]) + intact[at + 1 :])
+            with pytest.raises(StoreBroken):
+                Verification(store).step()
