@@ -151,6 +151,7 @@ class SnapshotCopier:
             return None
         # Only the paged form keeps the intact rows of a store whose order is damaged.
         packed = self._topology().enabled(Feature.PACKED_SNAPSHOTS) and hosted.health.has_intact_rows
+        hosted.store.persist()  # a failure to create its file is no damage
         with _reporting_damage(hosted):
             copy = hosted.store.copy(packed=packed)
         rank = copy.applied.position, hosted.store.encrypted
