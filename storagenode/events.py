@@ -129,8 +129,9 @@ class NodeEvents:
         self._installer.install(hosted, live_peer, partial(self._participants.will_endow, hosted))
 
     def damaged(self, hosted: HostedReplica, fault: Damage, reason: str) -> None:
-        """Start repairing the replica."""
-        self._repairs.damaged(hosted, fault, reason)
+        """Start repairing the replica, unless the error only comes from using a store that is being discarded."""
+        if not hosted.has_failed_sync:
+            self._repairs.damaged(hosted, fault, reason)
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
         """Rebuild the replica from a peer."""

@@ -75,6 +75,8 @@ class HostedReplica:
         self.wanted_schema: Table | None = None
         """The catalog's definition of the table, which a leader proposes if its own is older."""
         self.dropped = False
+        self.has_failed_sync = False
+        """Whether the store was closed after a failed sync. The node stops, and its next start rebuilds the store."""
         self.unverified_copies: WeakSet[object] = WeakSet()
         """Readers that have copied from the store and have yet to verify it. A copy must not replace its file."""
         self.store_state = StoreState()

@@ -258,6 +258,7 @@ class SnapshotCopier:
         except (StoreBroken, StoreFull) as error:  # after a failed sync the kernel may have dropped the pages
             if hosted.dropped:
                 return
+            hosted.has_failed_sync = True
             hosted.store.close()
             discard = partial(discard_unsynced, self._stores, hosted.partition_id, hosted.replica.replica, error)
             raise await self._executor.run(discard) from error

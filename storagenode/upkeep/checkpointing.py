@@ -142,6 +142,7 @@ class Checkpointing:
                 self._retry_later(hosted)
         except StoreBroken as error:
             if not hosted.dropped:
+                hosted.has_failed_sync = True
                 hosted.store.close()
                 discard = partial(discard_unsynced, parts.stores, hosted.partition_id, hosted.replica.replica, error)
                 raise await parts.executor.run(discard) from error

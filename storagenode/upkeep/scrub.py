@@ -276,7 +276,8 @@ class Scrub:
 
 def may_be_checked(hosted: HostedReplica) -> bool:
     """Return whether the replica has its state and its keys, and is not known to be damaged."""
-    return not (hosted.dropped or hosted.locked or hosted.replica.lacks_state or hosted.health.is_damaged)
+    is_closed = hosted.dropped or hosted.has_failed_sync
+    return not (is_closed or hosted.locked or hosted.replica.lacks_state or hosted.health.is_damaged)
 
 
 def _decode_sums(sums: bytes) -> list[int]:

@@ -11,6 +11,7 @@ from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, flip
 from tests.support.tiers import tiered
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import StoreBroken
 from trizone.storagenode.storage.snapshot_folder import SnapshotWriter
 
 pytestmark = pytest.mark.extended
@@ -132,3 +133,24 @@ def test_a_source_replaces_it_without_a_leader_too(store):
         assert scene.y.node.snapshots.copier.taken == 2
 
     run(5, story, **SETTINGS)
+
+
+def test_a_store_that_is_discarded_after_a_failed_sync_is_not_called_damaged():
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        await world.settle()
+        member = world.node(follower(world))
+        hosted, scrub = member.hosted_all()[0], member.node.upkeep.scrub
+        hosted.store.persist()
+        with patch.object(hosted.store, "sync", side_effect=StoreBroken("EIO")), pytest.raises(StoreBroken):
+            await member.node.snapshots.copier.take(hosted)
+        await scrub.check(hosted)
+        hosted.found_damage(StoreBroken("a read has met the closed store"))
+        assert (scrub.wrong_sums, hosted.health.is_damaged) == (0, False)
+        await member.crash(power_lost=False)
+        member.start()
+        await world.settle()
+        world.check()
+
+    run(5, story)
