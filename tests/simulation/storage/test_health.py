@@ -158,10 +158,10 @@ async def skip(*_):
 
 
 MUTANTS = [
-    (a_new_index_has_every_item, Verification, "step", lambda _: True),
-    (a_backup_has_every_item, Verification, "step", lambda _: True),
-    (every_expired_item_is_deleted, Verification, "step", lambda _: True),
-    (an_export_has_every_item, Verification, "step", lambda _: True),
+    (a_new_index_has_every_item, Verification, "step", lambda *_: True),
+    (a_backup_has_every_item, Verification, "step", lambda *_: True),
+    (every_expired_item_is_deleted, Verification, "step", lambda *_: True),
+    (an_export_has_every_item, Verification, "step", lambda *_: True),
     (a_stranded_replica_that_hides_rows_serves_none, repair, "require_whole", skip),
     (the_last_good_snapshot_stays, SnapshotCopier, "_verify_source", skip),
     (the_last_good_snapshot_stays, ReplicaHealth, "may_take_snapshots", True),
