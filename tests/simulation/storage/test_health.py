@@ -219,9 +219,9 @@ def test_compaction_does_not_hide_damage_from_a_copy_that_has_read_it(monkeypatc
         world.cluster.start_work(compact())
         return member, hosted
 
-    def held_step(verification):
+    def held_step(*arguments):
         waiting.set()
-        return bool(compacted) and step(verification)
+        return bool(compacted) and step(*arguments)
 
     monkeypatch.setitem(globals(), "filled", filled_and_compacting)
     monkeypatch.setattr(Verification, "step", held_step)
