@@ -42,11 +42,9 @@ BATCH_ROWS = 600
 BATCH_BYTES: Final = 768 << 10
 STEP_ROWS, STEP_BYTES = 96, 96 << 10
 """So much is parsed and checked in one step."""
-FIRST_ROUND_S = 10.0
+FIRST_ROUND_S = 0.2
 """Later rounds read for as long as all before them, if the sorter allows. So an interruption loses about half of
 the work at most, and a round's rows are dense among those that the stores have."""
-RESUMED_ROUND_S: Final = 0.2
-"""Replaces it after an interruption, so that the job also advances between frequent failures."""
 MESSAGE_LENGTH_MAX: Final = 1_000
 
 
@@ -177,8 +175,7 @@ class FileLoad:
         """Read, check and sort the rows after the checkpoint. Each new sorter is added to `sorters`."""
         context, steps = self.run.context, JobSteps(self.run.context.share)
         sorter, began = None, context.clock.boottime()
-        is_resumed = self.run.job.attempts > 1 or self.run.checkpoint or self.run.job.note
-        ends_at = began + (RESUMED_ROUND_S if is_resumed else FIRST_ROUND_S)
+        ends_at = began + FIRST_ROUND_S
         async for batch, position, read in self._batches(steps):
             if sorter is None:
                 sorter = Sorter(context.scratch, encrypted=batch.table.encryption is not None)
