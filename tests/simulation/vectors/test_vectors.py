@@ -56,5 +56,5 @@ def test_without_a_mutant_the_calm_plan_finds_nothing_and_can_be_replayed():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(name):
-    assert any(run_vectors(seed, CALM, MUTANTS[name]).violations for seed in range(1, 4))
+def test_a_broken_rule_is_found(name, mutant_seeds):
+    assert any(run_vectors(seed, CALM, MUTANTS[name]).violations for seed in mutant_seeds(30))
