@@ -22,7 +22,14 @@ from trizone.formats.rows import (
     error_row,
     is_change,
 )
-from trizone.formats.sdk_values import LEFT_OUT, mixed_values, standard_value, tagged_objects, without_nulls
+from trizone.formats.sdk_values import (
+    LEFT_OUT,
+    mixed_values,
+    standard_value,
+    tagged_objects,
+    without_nested_nulls,
+    without_nulls,
+)
 from trizone.formats.streams import is_decoded
 
 TAGGED: Final = "tagged-json"
@@ -46,6 +53,8 @@ class JsonItems:
     def __init__(self, options: ReadOptions, findings: Findings) -> None:
         self.options = options
         self.findings = findings
+        self.is_model = False
+        """Whether the file is a model of NoSQL Workbench, in whose maps a null is a value."""
 
     def is_record(self, value: object) -> bool:
         """Whether it is a line of an export or has the table's key. Whatever else it looks like, it is then a row."""
@@ -72,7 +81,8 @@ class JsonItems:
             self._note_repeated_name(line, text)
         try:
             if not self._is_typed(item) or not self._is_standard(line, item):
-                item = self.item(line, exact(text)[member] if member else exact(text))
+                parsed = exact(text)[member] if member else exact(text)
+                item = self.item(line, self._without_missing(line, parsed))
         except ValueError as error:
             if key and not member and key not in item:
                 problem = f"The object lacks the key {key!r} and has {str(list(item))[:200]}, which is no known wrapper"
@@ -103,6 +113,16 @@ class JsonItems:
                 self.findings.note(TAGGED, line, f'{name!r} has an object such as {{"$SS": …}} or a Buffer, {advice}')
         return item
 
+    def _without_missing(self, line: int, item: Any) -> Any:
+        """Return a typed item without the nulls that stand for missing attributes, and any other value as it is."""
+        if self.is_model or not self._is_typed(item):
+            return item
+        present = {name: without_nested_nulls(value) for name, value in without_nulls(item).items()}
+        for name, value in item.items():
+            if value is None or value != present[name]:
+                self.findings.note(LEFT_OUT, line, f"{name[:200]!r} {LEFT_OUT}")
+        return item if present == item else self._standard(line, present)
+
     def _note_repeated_name(self, line: int, text: str) -> None:
         try:
             parse_exact(text)
@@ -122,10 +142,9 @@ class JsonItems:
     def _standard(self, line: int, item: dict[str, Any]) -> dict[str, Any]:
         standard = {}
         for name, value in item.items():
-            repairs = {LEFT_OUT} if value is None else set()
+            repairs: set[str] = set()
             try:
-                if value is not None:
-                    standard[name] = standard_value(value, repairs)
+                standard[name] = standard_value(value, repairs)
             except ValueError as error:
                 raise ValueError(f"{error} (in {name[:200]!r})") from None
             for repair in sorted(repairs):

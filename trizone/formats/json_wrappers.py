@@ -198,6 +198,7 @@ def _tables_and_writes(walk: Walk, outline: Outline) -> FileRows:
 
 
 def _model(walk: Walk, _: Outline) -> FileRows:
+    walk.items.is_model = True
     for _member in walk.only("datamodel"):
         for _table in walk.text.elements():
             yield from _model_table(walk)

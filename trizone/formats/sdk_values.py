@@ -34,8 +34,7 @@ def standard_value(value: Any, repairs: set[str]) -> Any:
     """DynamoDB JSON, not validated yet. What has no known form stays as it is. Raises ValueError.
 
     NoSQL Workbench allows plain values in a typed list or map. They are converted, and `repairs` gets `PLAIN`.
-    Some of its models wrap a map twice, for which it gets `WRAPPED_TWICE`. A map without plain values loses its nulls,
-    for which it gets `LEFT_OUT`.
+    Some of its models wrap a map twice, for which it gets `WRAPPED_TWICE`.
     """
     if type(value) is not dict:
         return value
@@ -109,11 +108,20 @@ def without_nulls(members: dict[str, Any]) -> dict[str, Any]:
     return {name: each for name, each in members.items() if each is not None}
 
 
+def without_nested_nulls(value: Any) -> Any:
+    """Return a typed value without the nulls in its maps. A map with other plain values keeps them."""
+    if type(value) is not dict or not _is_union(value):
+        return value
+    if type(value.get("L")) is list:
+        return {**value, "L": list(map(without_nested_nulls, value["L"]))}
+    if type(value.get("M")) is dict:
+        present = without_nulls(value["M"])
+        if all(type(each) is dict and _is_union(each) for each in present.values()):
+            return {**value, "M": {name: without_nested_nulls(each) for name, each in present.items()}}
+    return value
+
+
 def _map(members: dict[str, Any], repairs: set[str]) -> dict[str, Any]:
-    present = without_nulls(members)
-    if len(present) < len(members) and all(type(each) is dict and _is_union(each) for each in present.values()):
-        repairs.add(LEFT_OUT)
-        return {name: standard_value(each, repairs) for name, each in present.items()}
     inner = members.get("M") if len(members) == 1 else None
     if type(inner) is dict and not _is_union(inner) and (not inner or _has_typed_value(inner)):
         repairs.add(WRAPPED_TWICE)

@@ -291,3 +291,16 @@ def test_null_is_a_value_among_plain_ones_and_a_missing_image_in_a_change():
         (KEY | {"b": {"M": {"c": {"NULL": True}, "d": {"S": "e"}}}}, False),
         (KEY, True),
     ]
+
+
+@pytest.mark.parametrize(
+    "wrap",
+    [
+        lambda item: {"DataModel": [{"TableName": "t", "TableData": [item]}]},
+        lambda item: {"t": [{"PutRequest": {"Item": item}}]},
+    ],
+    ids=["model", "request"],
+)
+def test_a_null_in_a_map_is_stored_in_forms_that_duckdb_does_not_write(wrap):
+    found, _ = rows(wrap(KEY | {"b": {"M": {"c": None}}}))
+    assert found[0].item == KEY | {"b": {"M": {"c": {"NULL": True}}}}
