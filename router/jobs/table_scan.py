@@ -19,7 +19,7 @@ from trizone.dynamo.keys import next_key
 from trizone.formats.export_lines import Records
 from trizone.router.jobs.run import JobContext, JobFailedError
 
-PAGE_BYTES: Final = 256 << 10
+PAGE_BYTES: Final = 512 << 10
 PAGE_ROWS: Final = 2_000
 PAUSE_S: Final = 0.05
 
@@ -56,11 +56,11 @@ async def scan_table(
         except StalePlanError:
             await asyncio.sleep(PAUSE_S)
             continue
-        steps.begin()
+        await steps.resume()
         start = next_key(page.last_key) if page.last_key else query.end
         items = list(map(bytes, _items.decode(b"[%b]" % page.items)))
         yield RecordPage(items, page.size, start, fraction_at(start))
-        await steps.rest()
+        steps.end()
 
 
 async def _read(context: JobContext, partition: Partition, query: storage_pb2.Query) -> storage_pb2.QueryReply:

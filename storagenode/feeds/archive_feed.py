@@ -19,7 +19,7 @@ from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.requests import Responder
-from trizone.storagenode.state.changes.archive_reads import change_slice, continues, item_slice
+from trizone.storagenode.state.changes.archive_reads import SLICE_BYTES, change_slice, continues, item_slice
 from trizone.storagenode.state.changes.readers import ARCHIVE, ARCHIVE_READER, Reader
 from trizone.storagenode.state.changes.slices import has_change
 from trizone.storagenode.state.commands.indexes import encode_read
@@ -58,7 +58,7 @@ class ArchiveFeeds:
             return
         applied = hosted.partition.applied
         if request.items_from:
-            rows = item_slice(hosted.store, request.items_from)
+            rows = item_slice(hosted.store, request.items_from, self._share.step_size(SLICE_BYTES))
             rows.busy, feed.verification = self._is_busy(), None
             hosted.unverified_copies.add(feed)
         elif request.verify:

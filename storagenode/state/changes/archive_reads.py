@@ -16,18 +16,19 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import StoreRows
 
 SLICE_ITEMS = 512
-SLICE_BYTES: Final = 128 << 10
+SLICE_BYTES: Final = 384 << 10
+"""A slice becomes one block of the archive, which a restore unpacks in one turn."""
 
 
-def item_slice(store: StoreRows, start: bytes) -> storage_pb2.ArchiveRows:
-    """The next items from a row key on."""
+def item_slice(store: StoreRows, start: bytes, size_max: int) -> storage_pb2.ArchiveRows:
+    """Return the items from a row key on, until they reach `size_max` bytes."""
     rows, size, more = [], 0, False
     with closing(store.scan(start, b"")) as found:
         for key, stored in found:
             codec.verify(key, stored)
             rows.append((key, stored))
             size += len(stored)
-            if more := len(rows) >= SLICE_ITEMS or size >= SLICE_BYTES:
+            if more := len(rows) >= SLICE_ITEMS or size >= size_max:
                 break
     data = msgspec.msgpack.encode(rows)
     return storage_pb2.ArchiveRows(rows=data, crc=crc32(data), more=more, last_key=rows[-1][0] if rows else b"")

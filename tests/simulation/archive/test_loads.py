@@ -8,6 +8,7 @@ import pytest
 
 from tests.simulation.archive.load_steps import COUNT, back_up, call, fill, nodes, running_jobs, start_import
 from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_indexes
+from tests.simulation.faults.sickness import busiest, slow_disk
 from tests.simulation.harness.seeds import for_seed, fresh_seeds
 from tests.simulation.scenarios.loads import draw_loads, run_loads, small_blocks
 from tests.simulation.sick.stories import TABLE, run
@@ -110,3 +111,15 @@ def test_a_backup_verifies_each_store_once():
         patch("trizone.storagenode.state.changes.archive_reads.SLICE_ITEMS", 2),
     ):
         run(story, partitions=2)
+
+
+@pytest.mark.parametrize("kind", tiered(extended=["import"], slow=["restore", "index"]))
+@pytest.mark.parametrize("sync_s", tiered([0.2], slow=[5]))
+def test_a_load_finishes_while_a_disk_is_slow(kind, sync_s):
+    async def story(ward):
+        async with slow_disk(sync_s, ward.cluster, busiest(ward.cluster.nodes)):
+            assert await ward.cluster.until(ward.impaired, 30)
+            assert (await call(ward, "Scan", await load(ward, kind)))["Count"] == COUNT
+
+    with small_blocks():
+        run(story, partitions=1)

@@ -113,12 +113,19 @@ class JobSteps:
         """Begin the step now. Call it after waiting for a disk or another process, which is no work."""
         self._began = self.share.clock.boottime()
 
-    async def rest(self) -> None:
-        """End the step, let other tasks run for at least one turn of the event loop, and begin the next."""
-        now = self.share.clock.boottime()
-        self.share.record(self._began, now)
-        await asyncio.sleep(self.share.rest_s(now))
+    def end(self) -> None:
+        """End the step. Whatever the task awaits before `resume` counts as rest."""
+        self.share.record(self._began, self.share.clock.boottime())
+
+    async def resume(self) -> None:
+        """Let other tasks run for the remaining rest, and at least one turn of the event loop. Then begin a step."""
+        await asyncio.sleep(self.share.rest_s(self.share.clock.boottime()))
         self.begin()
+
+    async def rest(self) -> None:
+        """End the step, rest, and begin the next."""
+        self.end()
+        await self.resume()
 
 
 class Pace:

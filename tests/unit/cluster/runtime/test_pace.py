@@ -60,3 +60,17 @@ def test_one_request_a_second_counts_as_clients_and_an_old_one_does_not():
         assert not is_active()
 
     run_virtual(main())
+
+
+def test_a_wait_between_two_steps_counts_as_rest():
+    async def main():
+        clock = WorkClock()
+        steps = JobSteps(TimeShare(clock, lambda: True, 0.1))
+        began = clock.boottime()
+        clock.worked_s += 0.01
+        steps.end()
+        await asyncio.sleep(0.06)
+        await steps.resume()
+        return clock.boottime() - began
+
+    assert run_virtual(main()) == pytest.approx(0.1)
