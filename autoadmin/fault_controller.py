@@ -148,7 +148,7 @@ class FaultController:
     async def forget_all(self) -> list[FaultStatus]:
         """End all faults, and return those that were set since the previous call.
 
-        The single-process server calls it when a test suite ends its faults (trizone/single_process/suite_control.py).
+        The single-process server calls it when a test suite ends its faults (trizone/testing/suite_control.py).
         """
         await self._perform(messages.FaultCommand(self._cluster_id, messages.ClearFaults(None)))
         ended, self._ended = self._ended, {}

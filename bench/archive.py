@@ -18,7 +18,7 @@ from pathlib import Path
 
 from bench.harness.requests import create_table, key_of
 from bench.harness.server import cpu_seconds, running_cluster
-from trizone.client import connect
+from trizone.toolkit.client import connect
 
 CLIENTS = 6
 SETTLE_S = 15

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from bench.harness import load
 from bench.harness.requests import WORKLOADS, Requests, create_table
 from bench.harness.server import cpu_seconds, started_cluster
-from trizone.client import connect
-from trizone.client.router_client import RouterClient
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.router_client import RouterClient
 
 CONNECTIONS = 16
 ROUNDS = 3

@@ -21,9 +21,9 @@ from bench.harness.browser import chromium, running_console, visit
 from bench.harness.requests import create_table, http_request, key_of
 from bench.harness.server import cpu_seconds, megabytes, started_cluster
 from bench.pairs import median_interval
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
 from trizone.faults import Faults
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 NODE = "us-east-1c-1"
 HIDE_TAB = """Object.defineProperty(document, "visibilityState", {value: "hidden"});

@@ -23,7 +23,7 @@ from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import node_pb2
-from trizone.local.data_directory import DataDirectory
+from trizone.toolkit.local.data_directory import DataDirectory
 
 GATHERED = ("--leaders", "gathered")
 PARTITIONS_PER_TABLE = 3

@@ -15,8 +15,8 @@ from bench.harness import load
 from bench.harness.calls import call, prepare
 from bench.harness.requests import http_request
 from bench.harness.server import started_cluster
-from trizone.client import connect
 from trizone.dynamo.keys import partition_hash
+from trizone.toolkit.client import connect
 
 TABLE = "heat"
 HOT_KEYS = 20

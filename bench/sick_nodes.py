@@ -18,9 +18,9 @@ from bench.harness.calls import prepare
 from bench.harness.load import Measured, content_length
 from bench.harness.requests import http_request, item_of, key_of
 from bench.harness.server import exiting_on_sigterm, started_cluster
-from trizone.client import connect
 from trizone.faults import Faults
-from trizone.local.arguments import number_between
+from trizone.toolkit.client import connect
+from trizone.toolkit.terminal.arguments import number_between
 
 WRITTEN, IDLE = "written", "idle"
 KEYS: Final = 61

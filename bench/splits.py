@@ -17,10 +17,10 @@ from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, run
 from bench.harness.requests import http_request
 from bench.harness.server import megabytes, started_cluster
-from trizone.client import connect
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.clients.commands import AdminConnection, SplitPartition, follow_job
+from trizone.toolkit.client import connect
 
 TABLE = "splits"
 PAUSE_S_MAX = 0.3

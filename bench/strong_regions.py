@@ -19,8 +19,8 @@ from bench.harness.calls import CREATE_SECONDS, call, prepare
 from bench.harness.load import Measured, for_seconds, run
 from bench.harness.requests import WORKLOADS, Requests
 from bench.harness.server import cpu_seconds, exiting_on_sigterm, running_cluster, settle
-from trizone.client import connect
 from trizone.faults import Faults
+from trizone.toolkit.client import connect
 
 REGIONS = ("us-east-1", "us-east-2", "us-west-2")
 MODES = ("STRONG", "EVENTUAL")

@@ -19,10 +19,10 @@ from typing import Any
 
 from bench.harness.requests import item_of
 from bench.harness.server import cpu_seconds, megabytes, started_cluster
-from trizone.client import connect
-from trizone.client.router_client import RouterClient
+from trizone.data_tools.loading.schema import schema_with_keys
 from trizone.dynamo.item import item_size
-from trizone.loading.schema import schema_with_keys
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.router_client import RouterClient
 
 SCHEMA = schema_with_keys({"pk": "S", "sk": "S"}).request
 ROW = "| {:<22} | {:>7} | {:>6} | {:>12} | {:>10} | {:>9} |"

@@ -21,9 +21,9 @@ from bench.harness import load
 from bench.harness.calls import call, prepare
 from bench.harness.requests import http_request, item_of
 from bench.harness.server import cpu_seconds, settle, started_cluster
-from trizone.client.mappings import MappingClient
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
+from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
 WRITES, PAUSE_S = 200, 0.03

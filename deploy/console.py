@@ -10,10 +10,10 @@ import sys
 import tomllib
 from pathlib import Path
 
-from trizone.client.target import parse_endpoint
 from trizone.console.server import serve
-from trizone.launcher.console import TOKEN_VARIABLE
-from trizone.local.ports import ALL_ADDRESSES
+from trizone.operator_tools.launcher.console import TOKEN_VARIABLE
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.local.ports import ALL_ADDRESSES
 
 if __name__ == "__main__":
     endpoint, region, port = sys.argv[1:]

@@ -16,12 +16,12 @@ from playwright.sync_api import Page
 
 from bench.harness.browser import chromium, running_console, visit
 from bench.harness.server import started_cluster
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
 from trizone.console.model import forms
 from trizone.console.model.values import parse_item
+from trizone.data_tools.loading.schema import create_table, schema_of
 from trizone.dynamo.errors import ApiError
-from trizone.loading.schema import create_table, schema_of
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 IN_DOCS = {"cluster-dark-1280", "model-light-1280", "shapes-light-1280", "lab-light-1280"}
 

@@ -16,10 +16,10 @@ if sys.platform == "win32":  # before the imports that would fail there
 
 from trizone.cluster.runtime.image import is_image
 from trizone.cluster.runtime.imports import without_garbage_collection
-from trizone.container.java_command import is_java_command
 from trizone.errors import ClientError, CommandError, SetupError
-from trizone.local.arguments import Parser
-from trizone.local.terminal import printable
+from trizone.operator_tools.container.java_command import is_java_command
+from trizone.toolkit.terminal.arguments import Parser
+from trizone.toolkit.terminal.text import printable
 
 __all__ = ["main"]
 
@@ -196,7 +196,7 @@ def _own_arguments(words: Sequence[str]) -> Sequence[str]:
     """Translate the command of DynamoDB Local's image, which our container image also accepts. Raises CommandError."""
     is_default = list(words) == ["container"] and is_image()
     if is_default or is_java_command(words):
-        from trizone.container.dynamodb_local import container_arguments, implied_command
+        from trizone.operator_tools.container.dynamodb_local import container_arguments, implied_command
 
         if (command := implied_command() if is_default else words) is not None:
             return container_arguments(command)

@@ -30,7 +30,7 @@ class NoClusterError(CommandError):
 
 
 class ClientError(Exception):
-    """A failure of `trizone.client`, the operators' client. Its subclasses say what kind.
+    """A failure of `trizone.toolkit.client`, the operators' client. Its subclasses say what kind.
 
     Args:
         sentence: One plain sentence for the user.

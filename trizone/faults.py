@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Literal
 
-from trizone.client.fault_client import FaultClient, FaultHandle
 from trizone.cluster.faults.arguments import FaultError, RequestScope
+from trizone.toolkit.client.fault_client import FaultClient, FaultHandle
 
 if TYPE_CHECKING:
     from typing import Unpack

@@ -19,8 +19,6 @@ from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar
 
 import uvloop
 
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
 from trizone.cluster.cache_settings import CacheSettings
 from trizone.cluster.configuration import ADVISE_VARIABLE
 from trizone.cluster.ids import zones_of
@@ -39,23 +37,25 @@ from trizone.cluster.system.processes import raise_small_file_limit
 from trizone.cluster.system.sockets import hold_port
 from trizone.errors import CommandError, RefusedError
 from trizone.faults import Faults
-from trizone.launcher.advancing import advance_clock
-from trizone.launcher.observable_settings import (
+from trizone.testing.embedded.advancing import advance_clock
+from trizone.testing.embedded.observable_settings import (
     ADMIN_SETTINGS,
     DAX_SETTINGS,
     NODE_SETTINGS,
     ROUTER_SETTINGS,
     checked_among,
 )
-from trizone.launcher.services import Services
-from trizone.local import own_clusters
-from trizone.local.progress import print_progress_to_stderr
-from trizone.local.temporary import temporary_folder
+from trizone.testing.embedded.services import Services
+from trizone.testing.redirect import own_clusters
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.local.temporary import temporary_folder
+from trizone.toolkit.terminal.progress import print_progress_to_stderr
 
 if TYPE_CHECKING:
     from trizone.cache.service import CacheService
+    from trizone.data_tools.loading.seeding import SeedFiles
     from trizone.dax import Dax
-    from trizone.loading.seeding import SeedFiles
     from trizone.router.triggers.service import RouterTriggers
     from trizone.stacks import DeployedStack
     from trizone.triggers import Triggers
@@ -279,8 +279,8 @@ class Cluster:
                 project's stack without its `name`.
             TypeError: `parameters` is not a mapping of texts, numbers and booleans.
         """
-        from trizone.client.stacks import StackClient, StackSource
-        from trizone.templates.parameters import as_text
+        from trizone.formats.templates.parameters import as_text
+        from trizone.toolkit.client.stacks import StackClient, StackSource
 
         if not isinstance(parameters := parameters or {}, Mapping) or None in parameters.values():
             raise TypeError("parameters is a dictionary of texts, numbers or booleans")
@@ -320,14 +320,14 @@ class Cluster:
     def _report_usage(self) -> None:
         """Forward each request's usage to `trizone design advise`, if that command has started this process."""
         if address := os.environ.get(ADVISE_VARIABLE):
-            from trizone.client.usage_watch import forwarding
+            from trizone.toolkit.client.usage_watch import forwarding
 
             self._reporting.enter_context(forwarding([self._router_client(each) for each in self.regions], address))
 
     def _load_seed(self, seed: Path | SeedFiles | None) -> None:
         if seed is None:
             return
-        from trizone.loading.seeding import load_seed
+        from trizone.data_tools.loading.seeding import load_seed
 
         with contextlib.closing(self._router_client()) as client:
             try:

@@ -118,9 +118,9 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
             raise pytest.UsageError(_NOT_ON_WINDOWS)
         if not hasattr(pytest, "StashKey"):
             raise pytest.UsageError(f"--trizone needs pytest 7.0 or later, and this is pytest {pytest.__version__}.")
-        from trizone.suites import pytest_hooks
-        from trizone.suites.pytest_marker import MarkerPlugin
-        from trizone.suites.run import SuiteRun
+        from trizone.testing.redirect import pytest_hooks
+        from trizone.testing.redirect.pytest_marker import MarkerPlugin
+        from trizone.testing.redirect.run import SuiteRun
 
         is_lenient = getattr(arguments, _LENIENT, False) or config.getini(_LENIENT)
         run = SuiteRun(strict=not is_lenient, for_ci="trizone_ci" in enabled)
@@ -131,7 +131,7 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
         config.pluginmanager.register(pytest_hooks)
         config.pluginmanager.register(MarkerPlugin(run))
         if "trizone_check" in enabled:
-            from trizone.suites.pytest_check import register_check
+            from trizone.testing.check.plugin.pytest_check import register_check
 
             register_check(config, run, **given)
 

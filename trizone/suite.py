@@ -10,9 +10,9 @@ import atexit
 import os
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from trizone.local.aws_environment import region_in
-from trizone.suites.redirect import refuse_late_calls
-from trizone.suites.run import OFF, SuiteRun, finish
+from trizone.testing.redirect.redirect import refuse_late_calls
+from trizone.testing.redirect.run import OFF, SuiteRun, finish
+from trizone.toolkit.local.aws_environment import region_in
 
 if TYPE_CHECKING:
     from trizone.faults import Faults
@@ -50,7 +50,7 @@ class SuiteServer:
         Args:
             region: The region's name, such as "us-east-1".
         """
-        from trizone.suites.regional_faults import RegionalFaults
+        from trizone.testing.redirect.regional_faults import RegionalFaults
 
         return RegionalFaults(self._run, region)
 

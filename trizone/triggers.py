@@ -12,12 +12,12 @@ from contextlib import closing, contextmanager
 from itertools import count
 from typing import TYPE_CHECKING, Any, TypeVar, Unpack
 
-from trizone.client.mappings import MappingClient
-from trizone.client.router_client import RouterClient
 from trizone.dynamo.errors import ApiError
-from trizone.handlers import attachment
-from trizone.handlers.attachment import MappingOptions
-from trizone.handlers.in_cluster import ClusterFunctions
+from trizone.testing.handlers import attachment
+from trizone.testing.handlers.attachment import MappingOptions
+from trizone.testing.handlers.in_cluster import ClusterFunctions
+from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.client.router_client import RouterClient
 
 if TYPE_CHECKING:
     from trizone.router.triggers.service import RouterTriggers

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Any
 
-from trizone.suites.run import OFF, SuiteRun, finish
+from trizone.testing.redirect.run import OFF, SuiteRun, finish
 
 __all__ = ["main"]
 

@@ -19,9 +19,13 @@ from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.disk import Volume
 from trizone.cluster.runtime.executor import InlineExecutor
 from trizone.cluster.runtime.local_disk import UnsyncedDisk, UnsyncedFile
-from trizone.launcher import services
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
+
+try:
+    from trizone.testing.embedded import services
+except ModuleNotFoundError:  # the measured checkout is release 0.4.0 or older
+    from trizone.launcher import services  # type: ignore[import-not-found,no-redef]
 
 SEED: Final = 1
 CONNECTIONS: Final = 64

@@ -15,9 +15,9 @@ import time
 from pathlib import Path
 
 from bench.harness.server import exiting_on_sigterm, started_cluster
-from trizone.client import connect
-from trizone.client.router_client import RouterClient
-from trizone.loading.schema import schema_with_keys
+from trizone.data_tools.loading.schema import schema_with_keys
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.router_client import RouterClient
 
 TRANSFORM = """
 def convert(item):

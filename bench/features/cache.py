@@ -26,7 +26,7 @@ from trizone.cache.control import CacheCommand, send_command
 from trizone.cache.wire import cbor
 from trizone.cache.wire.calls import MAGIC, METHODS, SERVICE
 from trizone.cache.wire.keys import wire_key
-from trizone.local.ports import HOST
+from trizone.toolkit.local.ports import HOST
 
 TABLE, SCHEMA, ITEMS = "cached", (("pk", "S"), ("sk", "S")), 1_000
 RATIO_MAX = 0.5

@@ -9,8 +9,8 @@ from contextlib import ExitStack
 
 from bench.harness.requests import create_table
 from bench.harness.server import cpu_seconds, exiting_on_sigterm, settle, started_cluster
-from trizone.client import connect
-from trizone.client.router_client import RouterClient
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.router_client import RouterClient
 
 TURN_TABLES = 10
 

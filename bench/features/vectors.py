@@ -22,9 +22,9 @@ from numpy.typing import NDArray
 from bench.harness import load
 from bench.harness.requests import Requests, create_table, key_of
 from bench.harness.server import anonymous_megabytes, exiting_on_sigterm, settle, started_cluster
-from trizone.client import connect
-from trizone.client.router_client import RouterClient
 from trizone.faults import Faults
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.router_client import RouterClient
 
 TABLE, INDEX, TOP = "vectors", "nearest", 10
 BATCH_ITEMS, ROUNDS, SEARCHES, GET_CONNECTIONS, GET_SECONDS = 25, 5, 20, 4, 2.0

@@ -13,8 +13,8 @@ from pathlib import Path
 
 from bench.gigabytes.usage import Meter, files_in, run_file
 from bench.harness.server import running_cluster
-from trizone.client import connect
-from trizone.client.status_model import PartitionStatus
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.status_model import PartitionStatus
 
 DEADLINE_S = 3_600.0
 POLL_S = 0.1

@@ -14,8 +14,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from trizone.local.discovery import find_directory
-from trizone.local.ports import HOST
+from trizone.toolkit.local.discovery import find_directory
+from trizone.toolkit.local.ports import HOST
 
 READY = "Trizone is ready at "
 IDLE_S, IDLE_CORES, SETTLE_S = 0.1, 0.25, 20.0

@@ -19,8 +19,8 @@ from bench.harness import load
 from bench.harness.calls import call, prepare
 from bench.harness.requests import TOKEN, create_table, http_request, item_of, with_new_tokens
 from bench.latency import clients, inputs
-from trizone.client import connect
 from trizone.cluster.clients.commands import ReadJob, SplitPartition
+from trizone.toolkit.client import connect
 
 LARGE, RESTORED, LOADED, BODIES = "large", "restored", "loaded", "bodies"
 BUCKET = "bench"

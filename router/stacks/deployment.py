@@ -14,6 +14,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from trizone.formats.templates.kinds import MAPPING, REPLICA
+from trizone.formats.templates.stack import StackTemplate
 from trizone.router.scaling.names import derived_id
 from trizone.router.stacks.calls import run_in_thread
 from trizone.router.stacks.mapping_provider import live_options, rewound_mapping
@@ -41,8 +43,6 @@ from trizone.router.stacks.stages import IRREVERSIBLE, Stage
 from trizone.router.stacks.table_provider import FUTURE_LABEL, awaits_stream, own_table, succeeding_destination
 from trizone.router.stacks.takeover import taken_parts
 from trizone.router.triggers.kinesis_destinations import blocking_reason
-from trizone.templates.kinds import MAPPING, REPLICA
-from trizone.templates.stack import StackTemplate
 
 
 class DeploymentOrder(NamedTuple):

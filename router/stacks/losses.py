@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from trizone.formats.templates.kinds import REPLICA
 from trizone.router.stacks.model import TABLE_TYPES, StackResource
 from trizone.router.stacks.provider import Site
 from trizone.router.stacks.table_provider import own_table
 from trizone.router.tables.replicas import is_replica, others
-from trizone.templates.kinds import REPLICA
 
 _STATES: Final = {True: "has items", False: "is empty now", None: "may have items"}
 

@@ -9,6 +9,7 @@ from typing import Final
 
 from trizone.cluster.catalog.mappings import MAPPINGS
 from trizone.dynamo.strict import StrictRule
+from trizone.formats.templates.kinds import MAPPING
 from trizone.router.access.permissions import Arns
 from trizone.router.stacks.model import Definition, PropertyError, Stack, StackResource
 from trizone.router.stacks.properties import MAPPING_PROPERTIES, conform
@@ -17,7 +18,6 @@ from trizone.router.stacks.stages import Stage
 from trizone.router.stacks.table_definition import tags_by_key
 from trizone.router.stacks.table_requests import Requests
 from trizone.router.triggers import mapping_options as options
-from trizone.templates.kinds import MAPPING
 
 _DEFAULTS: Final = {
     "FunctionName": "",

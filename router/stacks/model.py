@@ -8,7 +8,7 @@ from typing import Any, Final, Literal, TypeAlias
 
 import msgspec
 
-from trizone.templates.kinds import GLOBAL_TABLE, TABLE
+from trizone.formats.templates.kinds import GLOBAL_TABLE, TABLE
 
 Definition: TypeAlias = dict[str, Any]
 """A resource's properties in its provider's canonical form."""

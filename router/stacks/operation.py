@@ -15,6 +15,8 @@ from typing import Final
 
 from trizone.cluster.runtime.tasks import start, stop
 from trizone.dynamo.errors import ApiError, resource_in_use
+from trizone.formats.templates.kinds import MAPPING
+from trizone.formats.templates.stack import StackTemplate, TemplateError
 from trizone.router.stacks.adoption import check_unowned
 from trizone.router.stacks.calls import StackCalls
 from trizone.router.stacks.losses import ItemGuard, TableLoss, losses_by_deletion
@@ -26,8 +28,6 @@ from trizone.router.stacks.store import StackStore
 from trizone.router.stacks.table_provider import PROTECTED, bare, own_table, unprotect
 from trizone.router.stacks.takeover import forget_parts, taken_parts
 from trizone.router.triggers.status import is_drained
-from trizone.templates.kinds import MAPPING
-from trizone.templates.stack import StackTemplate, TemplateError
 
 RENEW_S: Final = LEASE_S / 5
 LAST_WORD_S: Final = 1.0

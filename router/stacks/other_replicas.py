@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trizone.formats.templates.kinds import REPLICA
 from trizone.router.replica_calls import check_unprotected, describe_replica, invoke_in_replica
 from trizone.router.stacks import table_requests as requests
 from trizone.router.stacks.calls import StackCalls
@@ -17,7 +18,6 @@ from trizone.router.stacks.stages import Stage
 from trizone.router.stacks.table_definition import INDEXES
 from trizone.router.tables.replicas import is_replica
 from trizone.router.tables.table_description import table_arn
-from trizone.templates.kinds import REPLICA
 
 _INSIGHTS: Final = "ContributorInsightsSpecification"
 _RECOVERY: Final = "PointInTimeRecoverySpecification"

@@ -19,6 +19,10 @@ from msgspec.structs import replace
 
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.strict import StrictRule
+from trizone.formats.templates import kinds
+from trizone.formats.templates.document import members
+from trizone.formats.templates.policies import denials
+from trizone.formats.templates.stack import Deployed, StackTemplate, TemplateError, all_pending
 from trizone.router.scaling.names import derived_id
 from trizone.router.stacks.adoption import adopted, namesakes
 from trizone.router.stacks.losses import TableLoss, losses_by_deletion, losses_by_update
@@ -47,10 +51,6 @@ from trizone.router.stacks.table_provider import (
     own_table,
 )
 from trizone.router.stacks.takeover import retention_warnings, taken_over, taken_parts
-from trizone.templates import kinds
-from trizone.templates.document import members
-from trizone.templates.policies import denials
-from trizone.templates.stack import Deployed, StackTemplate, TemplateError, all_pending
 
 PROVIDERS: Final[dict[str, Provider]] = {
     **{kind: TableProvider(kind) for kind in TABLE_TYPES},

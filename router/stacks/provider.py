@@ -9,11 +9,11 @@ from typing import Any, NamedTuple, TypeAlias
 from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
+from trizone.formats.templates.names import LocalTable, LocalTables
 from trizone.router.stacks.model import Definition, PropertyError, Stack, StackResource
 from trizone.router.stacks.stages import Stage
 from trizone.router.stacks.table_requests import ApiCall
 from trizone.router.tables.table_description import table_arn
-from trizone.templates.names import LocalTable, LocalTables
 
 DryRun: TypeAlias = Callable[[str, dict[str, Any], Table | None], Table | None]
 """Checks an operation's request without effect, and returns the table as it would be afterwards. Raises ApiError."""

@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from trizone.formats.templates.kinds import GLOBAL_TABLE
 from trizone.router.stacks.model import Definition, PropertyError
 from trizone.router.stacks.properties import GLOBAL_TABLE_PROPERTIES, TABLE_PROPERTIES, conform
-from trizone.templates.kinds import GLOBAL_TABLE
 
 INDEXES: Final = "GlobalSecondaryIndexes"
 VECTORS: Final = "VectorIndexes"

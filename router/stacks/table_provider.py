@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from trizone.dynamo.errors import ApiError, resource_in_use
 from trizone.dynamo.table import Table
+from trizone.formats.templates.kinds import TABLE
 from trizone.router.stacks import table_definition as definitions
 from trizone.router.stacks import table_requests as requests
 from trizone.router.stacks.live_definition import differing, live_definition
@@ -21,7 +22,6 @@ from trizone.router.stacks.provider import Provider, Site, Step
 from trizone.router.stacks.stages import TABLE_STEPS, Stage, irreversible_changes
 from trizone.router.stacks.table_requests import Requests, TableState
 from trizone.router.tables.replicas import is_replica
-from trizone.templates.kinds import TABLE
 
 FUTURE_LABEL: Final = "1970-01-01T00:00:00.000"
 """Stands for the label of a stream that a plan has yet to enable."""

@@ -12,14 +12,14 @@ from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace
 
+from trizone.formats.templates import kinds
+from trizone.formats.templates.document import members
+from trizone.formats.templates.stack import StackScope, StackTemplate, TemplateError, parse
 from trizone.router.stacks.adoption import adoption_record
 from trizone.router.stacks.mapping_provider import is_duplicate
 from trizone.router.stacks.model import TABLE_TYPES, Stack, StackResource, is_same
 from trizone.router.stacks.provider import NestedParts, Provider, Site
 from trizone.router.stacks.table_provider import own_table
-from trizone.templates import kinds
-from trizone.templates.document import members
-from trizone.templates.stack import StackScope, StackTemplate, TemplateError, parse
 
 
 def nested_parts(stack: Stack, site: Site, exports: Mapping[str, str]) -> NestedParts | None:

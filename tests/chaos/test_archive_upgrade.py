@@ -13,9 +13,9 @@ from tests.chaos.harness.real_cluster import until
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.support.launching import version_at
 from tests.support.samples.grouped_table import index_request
-from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.objects.folder import FolderStore
+from trizone.operator_tools.backup.verify import ArchiveCheck
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 

@@ -11,8 +11,6 @@ from tests.chaos.harness.calls import client_of, get_of, put_of
 from tests.chaos.harness.keys import key_in
 from tests.chaos.harness.load import create_table
 from tests.chaos.harness.real_cluster import PartitionView, RealCluster, running_cluster
-from trizone.client import connect
-from trizone.client.operator_access import operator_security
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import Stream
 from trizone.cluster.requests.detours import REQUESTS_METHOD as METHOD
@@ -20,8 +18,10 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import partition_hash
 from trizone.dynamo.values import dump
-from trizone.local.data_directory import DataDirectory
 from trizone.storagenode.catalog_copy import load_catalog
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.operator_access import operator_security
+from trizone.toolkit.local.data_directory import DataDirectory
 
 ASLEEP_S = 5.0
 DEADLINE_MS = 30_000

@@ -24,7 +24,7 @@ ITEMS, CLIENTS, SEED = 6_000, 3, 4_701
 UNGUARDED = """
 import sys
 from trizone.__main__ import main
-from trizone.backfill import changes
+from trizone.data_tools.backfill import changes
 
 guarded = changes._request
 

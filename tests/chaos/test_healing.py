@@ -19,8 +19,8 @@ from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
 from tests.chaos.harness.replicas import differing_replicas
 from tests.chaos.harness.report import Report
 from tests.support.launching import finished
-from trizone.client import connect
 from trizone.cluster.clients.commands import ManageNodes, NodeStatus
+from trizone.toolkit.client import connect
 
 SEED = 20_262
 WRITERS = 6

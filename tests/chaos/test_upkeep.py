@@ -13,7 +13,7 @@ from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.trial import Trial
 from tests.support.launching import finished
-from trizone.client import connect
+from trizone.toolkit.client import connect
 
 SEED = 20_268
 pytestmark = [pytest.mark.soak(minutes=3), pytest.mark.timeout(900)]

@@ -20,7 +20,7 @@ from tests.support.handlers import (
     write_files,
 )
 from trizone.dynamo.triggers.batches import NotCalled
-from trizone.handlers.layers import Layer
+from trizone.testing.handlers.layers import Layer
 from trizone.triggers import TriggerError
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + 120)]
@@ -170,7 +170,7 @@ async def test_typescript_compiles_a_project_without_esbuild(tmp_path, monkeypat
         prepare(TYPESCRIPT, HOME / TYPESCRIPT.name)
     except NotHereError as reason:
         pytest.skip(str(reason))
-    monkeypatch.setattr("trizone.handlers.sources.find_esbuild", lambda _: None)
+    monkeypatch.setattr("trizone.testing.handlers.sources.find_esbuild", lambda _: None)
     decorators = {"experimentalDecorators": True, "emitDecoratorMetadata": True, "module": "NodeNext"}
     files = {
         "package.json": {"type": "module"},

@@ -19,7 +19,7 @@ import boto3
 from botocore.config import Config
 
 from tests.support.launching import eventually, status_of
-from trizone.local.ports import HOST
+from trizone.toolkit.local.ports import HOST
 
 PROMETHEUS = shutil.which("prometheus")
 RULES = Path(__file__).parents[2] / "deploy" / "prometheus" / "trizone.rules.yml"

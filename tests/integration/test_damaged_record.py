@@ -10,9 +10,9 @@ from typing import Any
 import boto3
 import pytest
 
-from trizone.launcher.services import Services
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage.store import WriteBatch
+from trizone.testing.embedded.services import Services
 
 KEY = {"id": {"S": "one"}}
 ITEM = {**KEY, "n": {"N": "1"}}

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.cache_service.client import CallError, Client
+from tests.integration.cache.client import CallError, Client
 from tests.integration.faults.programs import create_table
 from tests.integration.monitoring import (
     PROMETHEUS,
@@ -28,10 +28,10 @@ from tests.support.invoke_server import InvokeServer
 from tests.support.launching import eventually, running, status_of
 from tools.dashboards.model import UNKNOWN
 from tools.dashboards.viewer import DashboardViewer, PanelSeries
-from trizone.client.mappings import MappingClient
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
 from trizone.faults import Faults
+from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 ROOT = Path(__file__).parents[2]
 DASHBOARDS = sorted((ROOT / "deploy" / "grafana" / "dashboards").glob("*.json"))

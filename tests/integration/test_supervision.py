@@ -16,8 +16,8 @@ from tests.integration.backups.transfers import ended, items, new_table
 from trizone import Cluster
 from trizone.cluster.net.memory_transport import MemoryNetwork
 from trizone.cluster.runtime import tasks
-from trizone.launcher import services
-from trizone.launcher.services import Services
+from trizone.testing.embedded import services
+from trizone.testing.embedded.services import Services
 
 pytestmark = pytest.mark.extended
 

@@ -8,8 +8,8 @@ import boto3
 import uvloop
 from botocore.config import Config
 
-from trizone.launcher.services import Services
-from trizone.local.temporary import temporary_folder
+from trizone.testing.embedded.services import Services
+from trizone.toolkit.local.temporary import temporary_folder
 
 WAIT_S = 60
 

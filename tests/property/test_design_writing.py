@@ -10,9 +10,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from trizone.design.file.reading import design_of, document_of
-from trizone.design.file.writing import constant, plain_item, toml_text
-from trizone.design.sample import Sample
+from trizone.data_tools.design.file.reading import design_of, document_of
+from trizone.data_tools.design.file.writing import constant, plain_item, toml_text
+from trizone.data_tools.design.sample import Sample
 from trizone.dynamo.values import AttributeValue, canonical_value
 
 pytestmark = pytest.mark.extended

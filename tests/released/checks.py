@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from trizone.local.ports import is_free
+from trizone.toolkit.local.ports import is_free
 
 ROOT = Path(__file__).parents[2]
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from trizone.cluster.net.grpc_security import Security
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.security.tls import TlsCredentials, TlsFiles
-from trizone.local.certificates import Pair, new_authority, new_certificate, now, write_pair
+from trizone.toolkit.local.certificates import Pair, new_authority, new_certificate, now, write_pair
 
 CLUSTER = "a-cluster"
 

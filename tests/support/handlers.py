@@ -16,8 +16,8 @@ import pytest
 from tests.support.launching import Up, eventually, trizone_command
 from trizone.dynamo.triggers.batches import NotCalled, Record, RecordBatch, Returned
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.handlers.definition import ClusterAccess, find_handler
-from trizone.handlers.process_sink import ProcessSink
+from trizone.testing.handlers.definition import ClusterAccess, find_handler
+from trizone.testing.handlers.process_sink import ProcessSink
 
 MAPPING = EventSourceMapping("id", "table/orders/stream/1", "arn:aws:lambda:eu-west-1:1:function:count")
 ACCESS = ClusterAccess("http://127.0.0.1:8123", "eu-west-1")

@@ -11,7 +11,7 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from trizone.local.ports import HOST, choose
+from trizone.toolkit.local.ports import HOST, choose
 
 KEY, SECRET = "test-key", "test-secret"
 PORTS = tuple(f"{part}.port{kind}" for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc"))

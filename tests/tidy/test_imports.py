@@ -59,7 +59,7 @@ ONLY_IN = {
         "trizone/cluster/encryption/envelope.py",
         "trizone/cluster/security/secrets.py",
         "trizone/cluster/security/tls.py",
-        "trizone/local/certificates.py",
+        "trizone/toolkit/local/certificates.py",
     ),
     "lark": tuple(f"router/partiql/{name}.py" for name in ("build", "faults", "grammar", "terms")),
     "numpy": tuple(f"storagenode/vectors/{name}.py" for name in ("blocks", "results", "scoring")),
@@ -74,13 +74,13 @@ ONLY_IN = {
         "trizone/formats/streams.py",
         "router/transfers/export_writer.py",
     ),
-    "yaml": ("trizone/templates/document.py",),
+    "yaml": ("trizone/formats/templates/document.py",),
     "boto3": ("trizone/in_process.py", "trizone/suite.py"),
     "pytest": (
         "trizone/pytest_plugin.py",
-        "trizone/suites/pytest_hooks.py",
-        "trizone/suites/pytest_check.py",
-        "trizone/suites/pytest_marker.py",
+        "trizone/testing/redirect/pytest_hooks.py",
+        "trizone/testing/check/plugin/pytest_check.py",
+        "trizone/testing/redirect/pytest_marker.py",
     ),
 }
 
@@ -102,17 +102,17 @@ PURE = {
     "storagenode/capacity": "reporter",
     "storagenode/state": "",
     "storagenode/vectors": "",
-    "trizone/check": "session",
+    "trizone/testing/check": "session",
     "trizone/cluster/archive": "folder keys",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "detours executor fan_out lane pushed_catalog",
     "trizone/console/lab": "charts cost counter_view export keys live own_keys page",
     "trizone/console/model": "",
-    "trizone/design": "cluster_runs load",
+    "trizone/data_tools/design": "cluster_runs load",
     "trizone/dynamo": "",
     "trizone/replication": "",
     "trizone/scenario/checkers": "history",
-    "trizone/templates": "cdk compose dotenv function_code functions images loading nested other_tools plugins "
+    "trizone/formats/templates": "cdk compose dotenv function_code functions images loading nested other_tools plugins "
     "project reading samconfig serverless variables",
 }
 

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from tests.support.sources import module_of, python_files, tree
-from trizone.suites.outside import is_portable
+from trizone.testing.redirect.outside import is_portable
 
 MODULES = {module_of(path): path for path in python_files("trizone")}
 OF_THE_PROJECT = {"pytest", "_pytest", "boto3", "botocore"}
@@ -17,9 +17,9 @@ AFTER_3_10 = {
 }
 NEED_AN_INSTALLATION = {
     "trizone.in_process",
-    "trizone.client.cluster_client",
-    "trizone.client.router_client",
-    "trizone.client.target",
+    "trizone.toolkit.client.cluster_client",
+    "trizone.toolkit.client.router_client",
+    "trizone.toolkit.client.target",
     "trizone.cluster.runtime.imports",
 }
 """Imported on first use, which then explains that."""
@@ -50,7 +50,7 @@ def unportable(module):
 
 def test_the_portable_modules_need_nothing_else():
     paths = [path for name, path in MODULES.items() if is_portable(name)]
-    assert "trizone/suites/redirect.py" in paths
+    assert "trizone/testing/redirect/redirect.py" in paths
     assert not {path: found for path in paths if (found := unportable(tree(path)))}
     for path in paths:
         ast.parse(ast.unparse(tree(path)), path, feature_version=(3, 10))
@@ -62,7 +62,7 @@ def test_the_portable_modules_need_nothing_else():
         "import msgspec",
         "import tomllib",
         "from typing import Self",
-        "def f():\n    from trizone.local import ports",
+        "def f():\n    from trizone.toolkit.local import ports",
         "frame.f_code.co_qualname",
     ],
 )

@@ -20,7 +20,7 @@ LARGE_CLASSES = {
     "trizone/replication/leadership.py:Leadership": "lease, hand-over and progress begin and end with one epoch",
     "trizone/replication/replica.py:Replica": "the core's interface: its events, and read-only views of its state",
     "trizone/replication/state.py:State": "the data that the core's parts share, with the values derived from it",
-    "trizone/suites/regional_faults.py:RegionalFaults": "it inherits the public interface of Faults",
+    "trizone/testing/redirect/regional_faults.py:RegionalFaults": "it inherits the public interface of Faults",
 }
 """The classes that may have more, and why."""
 MODULES_MAX = 25

@@ -25,9 +25,9 @@ ALLOWED = {
     "trizone/cluster/process.py": "until_stopped",
     "router/__main__.py": "_unless",
     "storagenode/__main__.py": "serve _started",
-    "trizone/launcher/launcher.py": "run serve _start_up",
-    "trizone/launcher/regions.py": "_run",
-    "trizone/launcher/supervisor.py": "*",
+    "trizone/operator_tools/launcher/launcher.py": "run serve _start_up",
+    "trizone/operator_tools/launcher/regions.py": "_run",
+    "trizone/operator_tools/launcher/supervisor.py": "*",
 }
 """The functions of each file that may start a task themselves."""
 

@@ -21,9 +21,9 @@ class Budget(NamedTuple):
 EXPENSIVE_STANDARD_TESTS = {
     "tests/chaos/test_kills.py": 45,
     "tests/released/test_interfaces.py": 45,
-    "tests/integration/single_process/test_suites.py::test_a_suite_for_moto_runs_unchanged": 20,
-    "tests/integration/single_process/test_server.py": 20,
-    "tests/integration/check/test_example.py": 15,
+    "tests/integration/testing/redirect/test_suites.py::test_a_suite_for_moto_runs_unchanged": 20,
+    "tests/integration/testing/server/test_server.py": 20,
+    "tests/integration/testing/check/test_example.py": 15,
     "tests/tidy/test_import": 15,
     "tests/simulation/control_plane/test_lazy_partitions.py": 15,
     # Fresh seeds differ in their length.

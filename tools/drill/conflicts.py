@@ -7,10 +7,10 @@ from itertools import permutations
 
 from tools.drill.commands import comes_true
 from tools.drill.verdicts import Authors, last_writer_check
-from trizone.client.dynamo_client import DynamoClient
 from trizone.errors import CommandError
 from trizone.scenario.checks import ScenarioCheck
 from trizone.scenario.workload.tables import key_of
+from trizone.toolkit.client.dynamo_client import DynamoClient
 
 TABLE = "drill-last-writer"
 REPLICATION_TIMEOUT_S = 60.0

@@ -19,9 +19,9 @@ import yaml
 from tools.drill.commands import COMMAND_TIMEOUT_S, comes_true, run, try_lock
 from tools.drill.deployment import DrillRegion
 from tools.drill.project import DEPLOY, GRAFANA_PORT, PROMETHEUS_PORT, ROLES, ROUTER_PORT, DrillProject, auto_admin_of
-from trizone.client.target import parse_endpoint
 from trizone.errors import CommandError
 from trizone.scenario.lease import FaultLease
+from trizone.toolkit.client.target import parse_endpoint
 
 PROBE_TIMEOUT_S = 20.0
 START_TIMEOUT_S = 180.0

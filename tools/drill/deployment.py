@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol
 
-from trizone.client.target import Endpoint
 from trizone.scenario.lease import FaultLease
+from trizone.toolkit.client.target import Endpoint
 
 REGIONS = ("us-east-1", "eu-west-1")
 """The workload runs in the first."""

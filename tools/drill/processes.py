@@ -12,12 +12,12 @@ from pathlib import Path
 
 from tools.drill.commands import run
 from tools.drill.deployment import REGIONS, DrillRegion
-from trizone.client.target import parse_endpoint
 from trizone.cluster.faults.model import Fault
 from trizone.errors import CommandError
-from trizone.launcher.background import stop
-from trizone.local.data_directory import DataDirectory
+from trizone.operator_tools.launcher.background import stop
 from trizone.scenario.lease import FaultLease
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.local.data_directory import DataDirectory
 
 
 class ProcessDeployment:

@@ -11,8 +11,6 @@ from functools import partial
 from tools.drill.conflicts import ConflictingWriters
 from tools.drill.deployment import DrillDeployment, DrillRegion
 from tools.drill.verdicts import rebuild_check
-from trizone.client import connect
-from trizone.client.status_model import PartitionStatus, ReplicaStatus
 from trizone.cluster.faults.model import Fault
 from trizone.errors import CommandError
 from trizone.scenario.checks import ScenarioCheck
@@ -21,6 +19,8 @@ from trizone.scenario.experiment import Experiment
 from trizone.scenario.report import RunReport
 from trizone.scenario.workload.tables import WorkloadTables, key_of
 from trizone.storagenode.snapshots.keeper import SNAPSHOT_START_BYTES
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.status_model import PartitionStatus, ReplicaStatus
 
 BALLAST_ITEM_BYTES = 128 * 1024
 

@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping
 from typing import TypeAlias
 
-from trizone.client.status_model import PartitionStatus
 from trizone.scenario.checks import ScenarioCheck
+from trizone.toolkit.client.status_model import PartitionStatus
 
 Authors: TypeAlias = Mapping[str, Mapping[str, str]]
 """For each region, its items' keys and the regions that wrote them."""

@@ -19,7 +19,7 @@ from trizone.cache.ports import Signature
 from trizone.cluster.cache_routes import SIGNED_HOST, SIGNING_NAME
 from trizone.cluster.security import sigv4
 from trizone.errors import AccessError, RefusedError, UnreachableError
-from trizone.local.terminal import printable
+from trizone.toolkit.terminal.text import printable
 
 GREETING: Final = b"trizone-cache-control "
 """A DAX client's first byte is another one."""

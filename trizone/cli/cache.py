@@ -17,12 +17,12 @@ from typing import NamedTuple, get_type_hints
 import msgspec
 
 from trizone.cli.services import define_service, run_service
-from trizone.client.target import Endpoint, SettingsFiles, add_target, locate, needs_settings, parse_endpoint
 from trizone.cluster.cache_settings import CacheSettings
 from trizone.cluster.configuration import problem_text
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, byte_size
-from trizone.local.data_directory import clusters_in
+from trizone.toolkit.client.target import Endpoint, SettingsFiles, add_target, locate, needs_settings, parse_endpoint
+from trizone.toolkit.local.data_directory import clusters_in
+from trizone.toolkit.terminal.arguments import Parser, byte_size
 
 _FLAGS = {
     "--listen": ("listen", "HOST:PORT", "listen here; any address but loopback needs TLS (default: 127.0.0.1:8111)"),
@@ -113,7 +113,7 @@ def _dax_url(text: str) -> Endpoint:
 def _control(arguments: argparse.Namespace) -> None:
     from trizone.cache.control import CacheCommand, dax_signature, send_command
     from trizone.cli.report import print_json
-    from trizone.client.dynamo_client import trusting
+    from trizone.toolkit.client.dynamo_client import trusting
 
     def variable(name: str) -> str:
         return os.environ.get(f"AWS_{name}", "").strip()
@@ -146,7 +146,7 @@ def _control(arguments: argparse.Namespace) -> None:
 
 def _caches(arguments: argparse.Namespace) -> list[_CacheAddress]:
     """Find the target's caches. It never guesses the usual port, where another cluster's cache may listen."""
-    from trizone.client.operator_access import FOLDER, settings_in
+    from trizone.toolkit.client.operator_access import FOLDER, settings_in
 
     target = locate(arguments)
     if isinstance(target, Endpoint):

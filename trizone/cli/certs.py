@@ -9,8 +9,7 @@ from pathlib import Path
 from trizone.cluster.runtime.text_files import TextError, parse_toml, read_limited
 from trizone.cluster.security.access import OPERATOR, ROLES
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, number_between
-from trizone.local.certificates import (
+from trizone.toolkit.local.certificates import (
     Pair,
     keep_previous,
     new_authority,
@@ -19,6 +18,7 @@ from trizone.local.certificates import (
     read_authority,
     write_pair,
 )
+from trizone.toolkit.terminal.arguments import Parser, number_between
 
 
 def define_certs(certs: Parser) -> None:

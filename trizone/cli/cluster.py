@@ -11,7 +11,7 @@ from trizone.cluster.ids import cluster_id
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.system.files import sync_file
 from trizone.errors import CommandError, explaining_os_errors
-from trizone.local.arguments import Parser, region_name
+from trizone.toolkit.terminal.arguments import Parser, region_name
 
 TOKEN_BYTES = 32
 
@@ -52,8 +52,8 @@ def _make_admin(folder: Path, random: SystemRandom) -> None:
     """Create the routers' credentials file with an admin user, and the key that encrypts other users' secrets in the
     catalog. Keeps the files of an interrupted run. Raises CommandError.
     """
-    from trizone.client.users import random_credentials
     from trizone.cluster.security.secrets import SecretError, make_key_file
+    from trizone.toolkit.client.users import random_credentials
 
     file, key_file = folder / "admin.toml", folder / "access-keys.key"
     access_key, secret = random_credentials("TRIZ", random)

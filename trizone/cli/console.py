@@ -7,10 +7,10 @@ import contextlib
 import os
 
 from trizone.cli.up import add_console_port
-from trizone.client import client_for, connect
-from trizone.client.target import add_target, parse_endpoint
 from trizone.errors import ClientError
-from trizone.local.arguments import Parser
+from trizone.toolkit.client import client_for, connect
+from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser
 
 
 def define_console(console: Parser) -> None:
@@ -22,7 +22,7 @@ def define_console(console: Parser) -> None:
 
 def _console(arguments: argparse.Namespace) -> None:
     from trizone.console.session import ConsoleSession
-    from trizone.launcher.console import ConsoleListener, check_installed
+    from trizone.operator_tools.launcher.console import ConsoleListener, check_installed
 
     check_installed()
     client = client_for(arguments)

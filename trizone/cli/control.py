@@ -11,14 +11,14 @@ from typing import Final, TypeVar
 import msgspec
 
 from trizone.cli.guidance.other_clusters import other_cluster
-from trizone.client import connect
-from trizone.client.server_routes import CLOCK_PATH, RESET_PATH, AdvanceRequest, ClockReply, ResetRequest
-from trizone.client.target import add_target, local_directory, locate
-from trizone.launcher.background import stop
-from trizone.launcher.logs import show_logs
-from trizone.local.arguments import Parser, number_between
-from trizone.local.data_directory import clusters_in
-from trizone.local.terminal import printable
+from trizone.operator_tools.launcher.background import stop
+from trizone.operator_tools.launcher.logs import show_logs
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.server_routes import CLOCK_PATH, RESET_PATH, AdvanceRequest, ClockReply, ResetRequest
+from trizone.toolkit.client.target import add_target, local_directory, locate
+from trizone.toolkit.local.data_directory import clusters_in
+from trizone.toolkit.terminal.arguments import Parser, number_between
+from trizone.toolkit.terminal.text import printable
 
 _UNIT_SECONDS: Final = {"": 1, "s": 1, "m": 60, "h": 3_600, "d": 86_400}
 _Reply = TypeVar("_Reply")
@@ -96,7 +96,7 @@ def _advance(arguments: argparse.Namespace) -> None:
 
 
 def _ask(arguments: argparse.Namespace, path: str, request: object, kind: type[_Reply]) -> _Reply:
-    from trizone.client.router_client import COMMAND_TIMEOUT_S  # stop and logs need no client
+    from trizone.toolkit.client.router_client import COMMAND_TIMEOUT_S  # stop and logs need no client
 
     router = connect(locate(arguments), {"AWS_ACCESS_KEY_ID": ""}).router  # a signature would choose a key
     prefix = f"/key/{arguments.key}" if arguments.key else ""

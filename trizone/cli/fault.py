@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from trizone.client import client_for
-from trizone.client.target import add_target, parse_endpoint
 from trizone.cluster.faults.model import DEFAULT_SECONDS, KINDS, REQUEST_KINDS, FaultError
 from trizone.errors import ClientError, CommandError
-from trizone.local.arguments import Parser, number_between
-from trizone.local.terminal import counted, print_table, printable
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser, number_between
+from trizone.toolkit.terminal.text import counted, print_table, printable
 
 if TYPE_CHECKING:
-    from trizone.client.router_client import RouterClient
+    from trizone.toolkit.client.router_client import RouterClient
 
 
 def _key_attribute(text: str) -> tuple[str, str]:

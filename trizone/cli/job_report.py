@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from trizone.cli.report import print_json
 from trizone.cluster.catalog.jobs import Job
-from trizone.local.terminal import GREEN, RED, YELLOW, Styled, print_table, progress_bar
+from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, print_table, progress_bar
 
 ENDED_SHOWN = 10
 WATCH_INTERVAL_S = 1.0

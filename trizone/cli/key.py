@@ -14,7 +14,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from trizone.client.target import Endpoint, SettingsFiles, add_target, locate, needs_settings
 from trizone.cluster.encryption.key_file import (
     LOSS,
     MasterKey,
@@ -30,9 +29,10 @@ from trizone.cluster.runtime.text_files import TextError, parse_toml, read_limit
 from trizone.cluster.security.secrets import KEY_BYTES
 from trizone.cluster.settings import SettingsError
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser
-from trizone.local.data_directory import REGIONS_FILE, clusters_in, write_json
-from trizone.local.terminal import print_table
+from trizone.toolkit.client.target import Endpoint, SettingsFiles, add_target, locate, needs_settings
+from trizone.toolkit.local.data_directory import REGIONS_FILE, clusters_in, write_json
+from trizone.toolkit.terminal.arguments import Parser
+from trizone.toolkit.terminal.text import print_table
 
 VERSIONS_FILE = "key-versions.json"
 Action = Callable[[argparse.Namespace, Path], None]

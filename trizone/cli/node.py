@@ -8,9 +8,9 @@ import sys
 from dataclasses import asdict
 from pathlib import Path
 
-from trizone.client import client_for
-from trizone.client.target import DATA_DEFAULT, add_target
-from trizone.local.arguments import Parser
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import DATA_DEFAULT, add_target
+from trizone.toolkit.terminal.arguments import Parser
 
 
 def define_node(node: Parser) -> None:

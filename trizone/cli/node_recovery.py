@@ -10,15 +10,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from trizone.client.operator_access import settings_in
 from trizone.cluster.catalog.splits import shown_name
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.catalog.witnesses import witnessed_names
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.errors import CommandError
-from trizone.local.data_directory import DataDirectory
-from trizone.local.terminal import counted
 from trizone.storagenode.catalog_copy import load_catalog
 from trizone.storagenode.data_folder import FolderError, take_folder
 from trizone.storagenode.identity import IdentityError, accept_loss
@@ -26,6 +23,9 @@ from trizone.storagenode.log.errors import LogError
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import StoreError
 from trizone.storagenode.upkeep.unsafe_recovery import RecoveryRefused, StoppedNode, Survivor, risk
+from trizone.toolkit.client.operator_access import settings_in
+from trizone.toolkit.local.data_directory import DataDirectory
+from trizone.toolkit.terminal.text import counted
 
 WARNING = (
     "Nothing was changed. Do this only when the other replicas are lost for good: if their nodes ever run again, both "

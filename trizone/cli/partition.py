@@ -5,12 +5,12 @@ from __future__ import annotations
 import argparse
 import json
 
-from trizone.client import client_for
-from trizone.client.target import add_target
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, number_between
-from trizone.local.progress import clear_progress, replace_line, warn
-from trizone.local.terminal import progress_bar
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import add_target
+from trizone.toolkit.terminal.arguments import Parser, number_between
+from trizone.toolkit.terminal.progress import clear_progress, replace_line, warn
+from trizone.toolkit.terminal.text import progress_bar
 
 
 def define_partition(partition: Parser) -> None:

@@ -6,11 +6,11 @@ import sys
 import time
 from typing import Any
 
-from trizone.client.cluster_client import ClusterClient
 from trizone.cluster.clients.commands import DetachTable
 from trizone.dynamo.reasons import Reason, reason_of
 from trizone.errors import CommandError
-from trizone.local.terminal import printable
+from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.terminal.text import printable
 
 POLL_S = 0.2
 GOES_ON = "The table is being detached, and takes no writes until a replicator has finished that."

@@ -10,10 +10,10 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
-from trizone.client import client_for
-from trizone.client.target import add_target, parse_endpoint
-from trizone.local.arguments import Parser
-from trizone.local.terminal import RED, Styled, print_table, printable
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser
+from trizone.toolkit.terminal.text import RED, Styled, print_table, printable
 
 _MEMBERS = ("items_here", "items_there", "ranges", "differing", "mended_here", "mended_there", "error")
 

@@ -7,12 +7,12 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from trizone.client.clock_status import describe_clocks
-from trizone.client.sickness_status import describe_sickness
-from trizone.client.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus, health_of
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.clients.commands import NodeStatus
-from trizone.local.terminal import GREEN, RED, YELLOW, Styled, counted, print_table, printable
+from trizone.toolkit.client.clock_status import describe_clocks
+from trizone.toolkit.client.sickness_status import describe_sickness
+from trizone.toolkit.client.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus, health_of
+from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, counted, print_table, printable
 
 COLOURS = {
     **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),

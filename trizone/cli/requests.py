@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
-from trizone.client import client_for
-from trizone.client.target import add_target, parse_endpoint
 from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.cluster.monitoring.request_feed import PATH, FeedCursors, FeedPage, RequestRecord
 from trizone.errors import ClientError, CommandError
-from trizone.local.arguments import Parser
-from trizone.local.terminal import counted, printable
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser
+from trizone.toolkit.terminal.text import counted, printable
 
 if TYPE_CHECKING:
-    from trizone.client.router_client import RouterClient
+    from trizone.toolkit.client.router_client import RouterClient
 
 POLL_INTERVAL_S = 0.2
 NODES_LISTED = 3
@@ -57,7 +57,7 @@ def _run(arguments: argparse.Namespace) -> None:
 
 def _show_kept(arguments: argparse.Namespace) -> None:
     """Print the kept requests of all routers. Raises ClientError, and CommandError if none has the wanted id."""
-    from trizone.client.kept_records import kept_requests  # late, so that --help is quick
+    from trizone.toolkit.client.kept_records import kept_requests  # late, so that --help is quick
 
     query = KeptQuery(arguments.id or "", arguments.table or "", arguments.slow, arguments.errors)
     records, problems = kept_requests(client_for(arguments).routers, query)

@@ -8,11 +8,11 @@ import os
 import signal
 from pathlib import Path
 
-from trizone.client.target import parse_endpoint
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, port_number
-from trizone.local.terminal import print_table
 from trizone.scenario.definition import read_scenario, shipped
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser, port_number
+from trizone.toolkit.terminal.text import print_table
 
 
 def define_scenario(scenario: Parser) -> None:

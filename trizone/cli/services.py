@@ -7,8 +7,8 @@ import sys
 from typing import NoReturn
 
 from trizone.cluster.runtime.imports import without_garbage_collection
-from trizone.launcher.parent import die_with_parent
-from trizone.local.arguments import Parser
+from trizone.toolkit.local.parent import die_with_parent
+from trizone.toolkit.terminal.arguments import Parser
 
 
 def define_service(service: Parser) -> None:

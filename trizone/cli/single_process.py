@@ -16,20 +16,20 @@ import uvloop
 
 from trizone.cli.stacks.commands import template_words
 from trizone.cli.stacks.seeds import wants_seeds
-from trizone.client.router_client import RouterClient
-from trizone.client.target import DATA_DEFAULT
 from trizone.cluster.configuration import with_values
 from trizone.cluster.settings import RouterSettings, SettingsError
 from trizone.errors import CommandError
-from trizone.launcher.options import UpOptions
-from trizone.local.aws_environment import region_in
-from trizone.local.progress import ignore_progress, print_progress_to_stderr, warn
-from trizone.single_process.options import ServerOptions
-from trizone.single_process.program import run_program
-from trizone.single_process.server import serve_until_signal
+from trizone.operator_tools.launcher.options import UpOptions
+from trizone.testing.server.options import ServerOptions
+from trizone.testing.server.program import run_program
+from trizone.testing.server.server import serve_until_signal
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import DATA_DEFAULT
+from trizone.toolkit.local.aws_environment import region_in
+from trizone.toolkit.terminal.progress import ignore_progress, print_progress_to_stderr, warn
 
 if TYPE_CHECKING:
-    from trizone.check.model import Trial
+    from trizone.testing.check.model import Trial
 
 NEEDS_PROCESSES: Final = {
     **dict.fromkeys(("data", "regions", "leaders", "credentials", "key_file", "encryption_key_file"), (None,)),
@@ -74,9 +74,9 @@ def _strict_by_default() -> str:
 
 
 def _check(arguments: argparse.Namespace, command: list[str], up: UpOptions, options: ServerOptions) -> int:
-    from trizone.check.report import selector
-    from trizone.check.session import CheckOptions, CheckSession
-    from trizone.single_process.checked_program import check_program
+    from trizone.testing.check.command.checked_program import check_program
+    from trizone.testing.check.report import selector
+    from trizone.testing.check.session import CheckOptions, CheckSession
 
     if options.router.faults != "on":
         raise CommandError('--check needs the setting faults = "on".')
@@ -112,7 +112,7 @@ def _prepare(arguments: argparse.Namespace, clusters: Iterator[int], client: Rou
 
         deploy_at_start(client, arguments, warn if is_first else lambda _: None)
     if arguments.seed:
-        from trizone.loading.seeding import load_seed
+        from trizone.data_tools.loading.seeding import load_seed
 
         seed = seeds_of(client, arguments) if wants_seeds(arguments) else arguments.seed
         load_seed(client, seed, print_progress_to_stderr if is_first else ignore_progress)

@@ -6,14 +6,14 @@ import argparse
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from trizone.client import client_for
-from trizone.client.target import add_target, parse_endpoint
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser
 
 if TYPE_CHECKING:
-    from trizone.client.status_model import PartitionStatus, Status
+    from trizone.toolkit.client.status_model import PartitionStatus, Status
 
 
 def define_status(status: Parser) -> None:

@@ -11,8 +11,8 @@ from trizone.cluster.runtime.imports import without_garbage_collection
 with without_garbage_collection():
     import uvloop
 
-    from trizone.launcher.parent import die_with_parent
-    from trizone.single_process.suite_control import serve_suite
+    from trizone.testing.suite_control import serve_suite
+    from trizone.toolkit.local.parent import die_with_parent
 
 
 if __name__ == "__main__":

@@ -6,12 +6,12 @@ import argparse
 from pathlib import Path
 from typing import Final
 
-from trizone.client import client_for
-from trizone.client.target import add_target, parse_endpoint
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, positive_number
-from trizone.local.progress import print_progress, warn
-from trizone.local.terminal import counted, printable
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser, positive_number
+from trizone.toolkit.terminal.progress import print_progress, warn
+from trizone.toolkit.terminal.text import counted, printable
 
 TIMEOUT_DEFAULT_S: Final = 20
 MISSING_SHOWN: Final = 10
@@ -45,7 +45,7 @@ def _output(text: str) -> Path:
 
 
 def _write(arguments: argparse.Namespace) -> None:
-    from trizone.support_bundle.engine import BundleOptions, write_support_bundle
+    from trizone.operator_tools.support_bundle.engine import BundleOptions, write_support_bundle
 
     options = BundleOptions(arguments.output or Path(), arguments.timeout)
     bundle = write_support_bundle(client_for(arguments), options, print_progress)

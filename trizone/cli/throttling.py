@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, get_args
 
 import msgspec
 
-from trizone.client import client_for
-from trizone.client.target import add_target
 from trizone.dynamo.throughput_limits import Mode
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser
-from trizone.local.terminal import print_table
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import add_target
+from trizone.toolkit.terminal.arguments import Parser
+from trizone.toolkit.terminal.text import print_table
 
 if TYPE_CHECKING:
     from trizone.cluster.monitoring.hot_keys import HotKey, HotKeys

@@ -14,13 +14,13 @@ from functools import partial
 from pathlib import Path
 
 from trizone.cli.stacks.commands import add_template_options, template_words
-from trizone.client.target import DATA_DEFAULT
 from trizone.cluster.runtime import image
 from trizone.cluster.runtime.imports import without_garbage_collection
-from trizone.container.dynamodb_local import awaited_lines
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, byte_size, number_between, port_number, region_name, setting
-from trizone.local.ports import ALL_ADDRESSES, HOST
+from trizone.operator_tools.container.dynamodb_local import awaited_lines
+from trizone.toolkit.client.target import DATA_DEFAULT
+from trizone.toolkit.local.ports import ALL_ADDRESSES, HOST
+from trizone.toolkit.terminal.arguments import Parser, byte_size, number_between, port_number, region_name, setting
 
 NODES_PER_ZONE_MAX = 20
 ROUTERS_MAX = 64
@@ -248,7 +248,7 @@ def _regions(text: str) -> tuple[str, ...]:
 
 
 def _up(arguments: argparse.Namespace) -> int:
-    from trizone.launcher.background import detached
+    from trizone.operator_tools.launcher.background import detached
 
     return detached(partial(_run, arguments)) if arguments.detach else _run(arguments, lambda: None)
 
@@ -312,7 +312,7 @@ def _is_on(variable: str) -> bool:
 def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
     with without_garbage_collection():
         from trizone.cluster.cache_settings import DAX_PORT
-        from trizone.launcher.options import UpOptions
+        from trizone.operator_tools.launcher.options import UpOptions
 
     if arguments.ephemeral and arguments.data is not None:
         raise CommandError("Use either --data or --ephemeral: an ephemeral cluster keeps no data.")
@@ -362,10 +362,10 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
     if arguments.regions:
         if arguments.tls:
             raise CommandError("--tls does not go with --regions.")
-        from trizone.launcher.regions import up_regions
+        from trizone.operator_tools.launcher.regions import up_regions
 
         return up_regions(options, arguments.regions, arguments.only, on_ready)
-    from trizone.launcher.launcher import up
+    from trizone.operator_tools.launcher.launcher import up
 
     return up(options, on_ready)
 
@@ -383,7 +383,7 @@ def _run_program(arguments: argparse.Namespace) -> int:
 
 def _run_pytest(arguments: argparse.Namespace, command: list[str]) -> int:
     """Translate the options for the plugin. A command that is missing, or begins with an option, is pytest."""
-    from trizone.single_process.pytest_program import run_pytest
+    from trizone.testing.server.pytest_program import run_pytest
 
     given = [name for name in ("isolate", "port", "region", "seed", "set") if getattr(arguments, name)]
     if given or template_words(arguments):

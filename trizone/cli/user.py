@@ -11,8 +11,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from trizone.client import client_for
-from trizone.client.target import add_target, target_options
 from trizone.cluster.runtime.text_files import TextError, decode_text, read_limited
 from trizone.dynamo.access.condition_keys import check_new_denies
 from trizone.dynamo.access.user import (
@@ -26,11 +24,13 @@ from trizone.dynamo.access.user import (
 )
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, positive_number
-from trizone.local.terminal import command_line
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import add_target, target_options
+from trizone.toolkit.terminal.arguments import Parser, positive_number
+from trizone.toolkit.terminal.text import command_line
 
 if TYPE_CHECKING:
-    from trizone.client.users import NewKey, UsersClient
+    from trizone.toolkit.client.users import NewKey, UsersClient
 
 _HOURS = positive_number(36)
 _ARGUMENT_HELP = {"name": "the user's name", "id": "the access key's id", "policy": "the policy's name"}

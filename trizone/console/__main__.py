@@ -6,9 +6,9 @@ import os
 import socket
 import sys
 
-from trizone.client.target import parse_endpoint
-from trizone.launcher.console import TOKEN_VARIABLE
-from trizone.launcher.parent import die_with_parent
+from trizone.operator_tools.launcher.console import TOKEN_VARIABLE
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.local.parent import die_with_parent
 
 if __name__ == "__main__":
     die_with_parent()

@@ -7,13 +7,13 @@ import time
 from math import inf
 from typing import Final
 
-from trizone.backup.copies import cluster_backups, open_archive
-from trizone.client import connect
-from trizone.client.cluster_client import ClusterClient
 from trizone.console.model.backup_view import BackupList, ClusterBackup
 from trizone.console.session import ConsoleSession
 from trizone.errors import AccessError, ClientError, CommandError
-from trizone.local.discovery import find_directory
+from trizone.operator_tools.backup.copies import cluster_backups, open_archive
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.local.discovery import find_directory
 
 ARCHIVE_S: Final = 10.0
 """How long the archive's answer counts while the tables' backups stay the same."""

@@ -7,8 +7,6 @@ import threading
 import time
 from typing import Final
 
-from trizone.client.cluster_client import ClusterClient
-from trizone.client.kept_records import audit_records
 from trizone.cluster.clients.survey import PATH, QUICK_PATH
 from trizone.cluster.faults.model import DEFAULT_SECONDS, FaultStatus
 from trizone.cluster.monitoring import traffic
@@ -18,6 +16,8 @@ from trizone.console.model.capacity_view import TableThrottling
 from trizone.console.model.cluster_view import ClusterPicture, stopped_nodes
 from trizone.console.model.traffic_view import TrafficCharts, traffic_charts
 from trizone.errors import ClientError
+from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.client.kept_records import audit_records
 
 QUICK_SURVEYS_MAX: Final = 20
 QUICK_PARTITIONS_MAX: Final = 300

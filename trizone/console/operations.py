@@ -7,8 +7,6 @@ from typing import Final
 
 import orjson
 
-from trizone.backup.backup import create_backup, delete_backup
-from trizone.client.router_client import RouterClient
 from trizone.cluster.clients.commands import AdminCommand
 from trizone.cluster.faults.messages import ClearFaults
 from trizone.cluster.faults.model import Fault
@@ -26,6 +24,8 @@ from trizone.console.model.paging import all_items
 from trizone.console.session import ConsoleSession
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.errors import CommandError
+from trizone.operator_tools.backup.backup import create_backup, delete_backup
+from trizone.toolkit.client.router_client import RouterClient
 
 BATCH_ITEMS: Final = 25
 

@@ -15,11 +15,11 @@ import uvicorn
 from fastapi import FastAPI
 from nicegui import app, ui
 
-from trizone.client.target import Endpoint
 from trizone.console.guard import OriginGuard
 from trizone.console.pages.routes import add_pages
 from trizone.console.session import CREDENTIAL_VARIABLES, ConsoleSession
 from trizone.console.sign_ins import SignIns
+from trizone.toolkit.client.target import Endpoint
 
 STATIC = Path(__file__).parent / "static"
 THREADS_MAX = 128

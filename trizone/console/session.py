@@ -8,13 +8,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from trizone.client.cluster_client import ClusterClient
-from trizone.client.dynamo_client import UNSIGNED
-from trizone.client.kept_records import kept_requests
-from trizone.client.mappings import MappingClient
-from trizone.client.replicators import links_through
-from trizone.client.router_client import RouterClient
-from trizone.client.target import Endpoint
 from trizone.cluster.monitoring import request_feed
 from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.console.model.actions import ApiAction, ClientOptions, Json
@@ -24,6 +17,13 @@ from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.errors import ClientError, CommandError
 from trizone.router.shapes.model import shapes
+from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.client.dynamo_client import UNSIGNED
+from trizone.toolkit.client.kept_records import kept_requests
+from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.client.replicators import links_through
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import Endpoint
 
 CREDENTIAL_VARIABLES: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 _REFUSALS: Final = (*UNSIGNED, "IncompleteSignatureException", "ExpiredTokenException")

@@ -8,18 +8,18 @@ from typing import Final
 
 import orjson
 
-from trizone.client.router_client import RouterClient
 from trizone.console.long_jobs import counted_as_long_job
 from trizone.console.model.actions import ApiAction
 from trizone.console.model.paging import all_items
 from trizone.console.operations import check_table_id
 from trizone.console.session import ConsoleSession
+from trizone.data_tools.loading.options import ImportOptions
+from trizone.data_tools.loading.worker import ImportJob, import_in_worker
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.errors import CommandError
 from trizone.formats.typed_csv import Column, columns_of, header_line, item_line
-from trizone.loading.options import ImportOptions
-from trizone.loading.worker import ImportJob, import_in_worker
-from trizone.local.progress import ProgressEvent
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.terminal.progress import ProgressEvent
 
 CSV_COLUMNS_MAX: Final = 16_384
 """The most that Excel opens."""

@@ -11,7 +11,7 @@ from trizone.console.model.actions import ApiAction, Json
 from trizone.console.model.trigger_view import TableTriggers, refusal_text
 from trizone.console.session import ConsoleSession
 from trizone.dynamo.errors import ApiError
-from trizone.handlers.attachment import function_of, table_of
+from trizone.testing.handlers.attachment import function_of, table_of
 
 FAILURES_SHOWN: Final = 100
 READS_PER_SEARCH: Final = 15

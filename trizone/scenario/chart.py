@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from typing import NamedTuple
 
-from trizone.local.terminal import printable
 from trizone.scenario.chronicle import Chronicle, FaultSpan, RunEvent
+from trizone.toolkit.terminal.text import printable
 
 WIDTH, LEFT, RIGHT = 960, 104, 940
 LANE, EVENT_LANE, PANEL, GAP = 28, 18, 96, 42

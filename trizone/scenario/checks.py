@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from typing import NamedTuple
 
-from trizone.local.terminal import counted
+from trizone.toolkit.terminal.text import counted
 
 PROOFS_MAX = 10
 

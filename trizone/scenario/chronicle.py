@@ -9,8 +9,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Literal, NamedTuple, TypeAlias
 
-from trizone.local.terminal import printable
 from trizone.scenario.traffic import TrafficSeries
+from trizone.toolkit.terminal.text import printable
 
 EVENTS_MAX = 5_000
 EventKind: TypeAlias = Literal["down", "leader", "rebuild", "recovery", "note"]

@@ -15,8 +15,6 @@ from contextlib import ExitStack, contextmanager, suppress
 from types import TracebackType
 from typing import Self
 
-from trizone.client import connect
-from trizone.client.target import Endpoint
 from trizone.cluster.clients.survey import QUICK_PATH
 from trizone.errors import ClientError, CommandError
 from trizone.scenario.checks import ScenarioCheck
@@ -28,6 +26,8 @@ from trizone.scenario.report import RunReport
 from trizone.scenario.threads import RepeatingThread
 from trizone.scenario.workload.driver import BuiltInWorkload
 from trizone.scenario.workload.tables import WorkloadTables, own_tables, remove_leftovers
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.target import Endpoint
 
 RECOVERY_TIMEOUT_S = 120.0
 SETTLING_TIMEOUT_S = 5.0

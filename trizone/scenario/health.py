@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from trizone.client.status_model import Status, health_of
 from trizone.cluster.replica_problems import ReplicaProblem
-from trizone.local.terminal import counted
 from trizone.scenario.chronicle import RunEvent
+from trizone.toolkit.client.status_model import Status, health_of
+from trizone.toolkit.terminal.text import counted
 
 _REPAIRS: dict[str, str] = {
     ReplicaProblem.EMPTY: "fetches snapshots",

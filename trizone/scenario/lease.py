@@ -8,10 +8,10 @@ from typing import Self
 
 import msgspec
 
-from trizone.client.router_client import COMMAND_TIMEOUT_S, RouterClient
 from trizone.cluster.faults.model import LEASE_S, LEASES_PATH, Fault, FaultStatus
 from trizone.errors import ClientError, CommandError, RefusedError
 from trizone.scenario.threads import RepeatingThread
+from trizone.toolkit.client.router_client import COMMAND_TIMEOUT_S, RouterClient
 
 RENEWAL_INTERVAL_S = 0.5
 

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 import msgspec
 from msgspec.structs import replace
 
-from trizone.client.status_model import Status
 from trizone.cluster.faults.model import CHECK_PATH, LEADER_KINDS, STOP_KINDS, Fault
 from trizone.errors import CommandError, RefusedError
 from trizone.scenario.definition import Scenario
 from trizone.scenario.experiment import Experiment
 from trizone.scenario.targets import STRIKES, for_tables, in_one_zone, is_for_all_tables, is_for_workload
+from trizone.toolkit.client.status_model import Status
 
 
 def check_deployment(scenario: Scenario, experiment: Experiment) -> None:

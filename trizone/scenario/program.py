@@ -10,12 +10,9 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 
-from trizone.client.dynamo_client import UNSIGNED
-from trizone.client.router_client import RouterClient
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError, explaining_os_errors
-from trizone.launcher.supervisor import how_it_ended
-from trizone.local.aws_environment import dummy_environment
+from trizone.operator_tools.launcher.supervisor import how_it_ended
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.scenario.chronicle import Chronicle
 from trizone.scenario.definition import Scenario
@@ -27,6 +24,9 @@ from trizone.scenario.proxy import RecordingProxy
 from trizone.scenario.table_reading import read_results, read_starts
 from trizone.scenario.timeline import FaultTimeline
 from trizone.scenario.verdicts import ScenarioRun, checks_of
+from trizone.toolkit.client.dynamo_client import UNSIGNED
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.local.aws_environment import dummy_environment
 
 POLL_S = 0.02
 FIRST_REQUEST_S = 120.0

@@ -11,14 +11,14 @@ from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-from trizone.client.dynamo_client import trusting
-from trizone.client.target import parse_endpoint
 from trizone.cluster.catalog.mappings import API_PATH as MAPPINGS_PATH
 from trizone.cluster.catalog.mappings import HOST_PATH
-from trizone.local.ports import HOST
 from trizone.router.http.content_coding import decompress
 from trizone.router.http.server import BODY_MAX
 from trizone.scenario.history import SeenRequest, seen
+from trizone.toolkit.client.dynamo_client import trusting
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.local.ports import HOST
 
 
 class RecordingProxy(ThreadingHTTPServer):

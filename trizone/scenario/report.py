@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from trizone.errors import explaining_os_errors
-from trizone.local.output_files import write_output
-from trizone.local.terminal import print_table, printable
 from trizone.scenario.chart import chart
 from trizone.scenario.checks import ScenarioCheck
 from trizone.scenario.chronicle import Chronicle
 from trizone.scenario.traffic import TrafficInterval
+from trizone.toolkit.local.output_files import write_output
+from trizone.toolkit.terminal.text import print_table, printable
 
 CHECK_COLUMNS = ("result", "expected", "observed")
 _STYLE = """

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
-from trizone.client.target import Endpoint, parse_endpoint
 from trizone.errors import ClientError, CommandError
 from trizone.scenario.definition import Scenario
 from trizone.scenario.experiment import Experiment
@@ -15,6 +14,7 @@ from trizone.scenario.report import RunReport
 from trizone.scenario.targets import with_names_of
 from trizone.scenario.timeline import FaultTimeline
 from trizone.scenario.verdicts import faults_met
+from trizone.toolkit.client.target import Endpoint, parse_endpoint
 
 
 def run_scenario(

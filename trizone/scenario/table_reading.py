@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 
-from trizone.client.dynamo_client import DynamoClient
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import Item, dump, load
 from trizone.errors import CommandError
 from trizone.scenario.durability import EMPTY_START, UNKNOWN_START, TableContent, TableStart, written_items
 from trizone.scenario.history import CallAttempt
+from trizone.toolkit.client.dynamo_client import DynamoClient
 
 START_BYTES_MAX = 1 << 20
 """The scan holds up the program's first request, and uses the table's read capacity."""

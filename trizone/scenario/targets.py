@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from trizone.client.status_model import Status
 from trizone.cluster.faults.model import KINDS, LEADER_KINDS, Fault
 from trizone.cluster.timekeeping.reporting import is_called, process_name
 from trizone.scenario.definition import WORKLOAD, Scenario
+from trizone.toolkit.client.status_model import Status
 
 STRIKES = frozenset({*LEADER_KINDS, "restart", "cut-link", "cut-zone", "disk-full"})
 """The kinds that can take replicas out of service."""

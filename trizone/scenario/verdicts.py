@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from trizone.launcher.supervisor import how_it_ended
-from trizone.local.terminal import counted
+from trizone.operator_tools.launcher.supervisor import how_it_ended
 from trizone.scenario.checks import ScenarioCheck
 from trizone.scenario.chronicle import FaultSpan
 from trizone.scenario.definition import Scenario
 from trizone.scenario.durability import ItemAudit
 from trizone.scenario.history import CallAttempt, SeenRequest
+from trizone.toolkit.terminal.text import counted
 
 
 @dataclass

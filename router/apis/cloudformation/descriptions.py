@@ -8,6 +8,9 @@ from typing import Any, Final
 import orjson
 
 from trizone.dynamo.errors import validation
+from trizone.formats.templates.document import TemplateDocument, members
+from trizone.formats.templates.parameters import as_text, declared_parameters
+from trizone.formats.templates.stack import TemplateError, parse, transforms
 from trizone.router.apis.cloudformation.request import Body, StackRequest, template_error
 from trizone.router.stacks.calls import in_turn
 from trizone.router.stacks.model import (
@@ -20,9 +23,6 @@ from trizone.router.stacks.model import (
     StackPlan,
     StackResource,
 )
-from trizone.templates.document import TemplateDocument, members
-from trizone.templates.parameters import as_text, declared_parameters
-from trizone.templates.stack import TemplateError, parse, transforms
 
 PAGE: Final = 100
 NO_CHANGES: Final = (

@@ -14,6 +14,9 @@ from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError, not_upgraded, validation
 from trizone.dynamo.reasons import Reason
 from trizone.dynamo.strict import StrictRule
+from trizone.formats.templates.document import MAX_BYTES, TOO_LARGE
+from trizone.formats.templates.parameters import declared_parameters
+from trizone.formats.templates.stack import StackScope, StackTemplate, TemplateError, check_plain_mappings, parse
 from trizone.router.apis.cloudformation import names
 from trizone.router.apis.cloudformation.dry_run import dry_run
 from trizone.router.apis.cloudformation.protocol import decoded
@@ -27,9 +30,6 @@ from trizone.router.stacks.store import DELETED_KEPT, StackStore, check_size
 from trizone.router.stacks.takeover import nested_parts
 from trizone.router.tables.tags import tags_of
 from trizone.router.transactions.invocations import with_unique_invocation
-from trizone.templates.document import MAX_BYTES, TOO_LARGE
-from trizone.templates.parameters import declared_parameters
-from trizone.templates.stack import StackScope, StackTemplate, TemplateError, check_plain_mappings, parse
 
 Body: TypeAlias = dict[str, Any]
 

@@ -6,8 +6,8 @@ import sys
 import pytest
 
 from tests.support.launching import eventually, pids_of, running, status_of
-from trizone.client import connect
-from trizone.client.target import parse_endpoint
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.target import parse_endpoint
 
 MUTEX_OFFSET = 64
 

@@ -18,7 +18,7 @@ from tests.chaos.harness.keys import key_in
 from tests.chaos.harness.load import create_table
 from tests.chaos.harness.real_cluster import PartitionView, RealCluster, running_cluster, until
 from tests.support.launching import status_of
-from trizone.local.data_directory import DataDirectory
+from trizone.toolkit.local.data_directory import DataDirectory
 
 pytestmark = pytest.mark.extended
 

@@ -20,9 +20,9 @@ from tests.support.launching import Up, eventually, is_alive, status_of, trizone
 from trizone.autoadmin.consensus.records import MemberRecord, StateWrite
 from trizone.autoadmin.consensus.state import LmdbState
 from trizone.cluster.runtime.local_disk import LocalDisk
-from trizone.local.data_directory import DataDirectory
 from trizone.replication.messages import Entry
 from trizone.storagenode.storage import stop_files
+from trizone.toolkit.local.data_directory import DataDirectory
 
 pytestmark = pytest.mark.slow
 KINDS = ["tmpfs", "ext4", "xfs", "btrfs"]

@@ -17,8 +17,8 @@ from tests.chaos.harness.keys import key_in
 from tests.chaos.harness.load import create_table
 from tests.chaos.harness.real_cluster import RealCluster, until
 from tests.chaos.harness.report import Report
-from trizone.launcher.readiness import http_get
-from trizone.local.data_directory import DataDirectory
+from trizone.operator_tools.launcher.readiness import http_get
+from trizone.toolkit.local.data_directory import DataDirectory
 
 TABLES, PARTITIONS = 100, 300
 SEGMENT, BOUND = 1 << 20, 24 << 20

@@ -13,8 +13,8 @@ from bench.harness.calls import call, prepare
 from bench.harness.requests import Requests, key_of
 from bench.harness.server import impairments, running_cluster
 from tests.support.launching import eventually
-from trizone.client import connect
 from trizone.faults import Faults
+from trizone.toolkit.client import connect
 
 TABLE = "items"
 SICKNESSES = {

@@ -9,12 +9,12 @@ from contextlib import asynccontextmanager
 from tests.chaos.harness.deployment import CURRENT, Deployment
 from tests.chaos.harness.real_cluster import until
 from tests.support.endpoint import new_table, random_name
-from trizone.client.status_model import health_of, status_of
 from trizone.cluster.clients.survey import take_survey
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import EXIT_CANNOT_START
 from trizone.cluster.system.sockets import reserve_port
-from trizone.local.ports import is_free
+from trizone.toolkit.client.status_model import health_of, status_of
+from trizone.toolkit.local.ports import is_free
 
 NODES, ADMIN = ("a", "b", "c"), "auto-admin-1"
 

@@ -19,7 +19,7 @@ from tests.chaos.harness.http_client import HttpClient
 from tests.chaos.harness.real_cluster import DEADLINE_S, until
 from tests.support.launching import READY, Up
 from trizone.cluster.system.sockets import reserve_port
-from trizone.launcher.readiness import http_get
+from trizone.operator_tools.launcher.readiness import http_get
 
 Version = Sequence[str]
 """The command that stands for `trizone`."""

@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 
 from tests.support.launching import Up, is_alive, status_of
 from trizone.dynamo.keys import partition_hash
-from trizone.local.data_directory import DataDirectory
+from trizone.toolkit.local.data_directory import DataDirectory
 
 T = TypeVar("T")
 POLL_S = 0.05

@@ -14,8 +14,8 @@ from xml.sax.saxutils import escape
 from tests.chaos.harness.load import Load
 from tests.chaos.harness.real_cluster import RealCluster
 from tests.chaos.harness.report import Report
-from trizone.launcher.readiness import http_get
-from trizone.local.data_directory import DataDirectory
+from trizone.operator_tools.launcher.readiness import http_get
+from trizone.toolkit.local.data_directory import DataDirectory
 
 SAMPLE_S = 0.5
 _WON = re.compile(rb"^trizone_storagenode_elections_won_total (\d+)", re.MULTILINE)

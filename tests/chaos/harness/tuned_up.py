@@ -17,12 +17,12 @@ from typing import Any
 import msgspec
 
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.launcher.composition import ProcessSpec
-from trizone.launcher.launcher import Launcher, load_or_bootstrap
-from trizone.launcher.options import UpOptions
-from trizone.launcher.supervisor import Child
-from trizone.local import ports
-from trizone.local.data_directory import DataDirectory
+from trizone.operator_tools.launcher.composition import ProcessSpec
+from trizone.operator_tools.launcher.launcher import Launcher, load_or_bootstrap
+from trizone.operator_tools.launcher.options import UpOptions
+from trizone.operator_tools.launcher.supervisor import Child
+from trizone.toolkit.local import ports
+from trizone.toolkit.local.data_directory import DataDirectory
 
 
 class TunedLauncher(Launcher):

@@ -14,7 +14,7 @@ from tests.chaos.harness.zones import HUB_ADDRESS, Zones, require_zones
 from tests.support.launching import Up
 from tests.support.relay import Relay
 from trizone.cluster.ids import zones_of
-from trizone.local.data_directory import DataDirectory
+from trizone.toolkit.local.data_directory import DataDirectory
 
 REGION = "us-east-1"
 

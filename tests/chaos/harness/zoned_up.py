@@ -21,12 +21,12 @@ import msgspec
 
 from tests.chaos.harness.zones import RUN
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, Settings, StorageNodeSettings
-from trizone.launcher.composition import ProcessSpec
-from trizone.launcher.launcher import Launcher, load_or_bootstrap
-from trizone.launcher.options import UpOptions
-from trizone.launcher.supervisor import Child, Command
-from trizone.local import ports
-from trizone.local.data_directory import DataDirectory, ProcessRecord
+from trizone.operator_tools.launcher.composition import ProcessSpec
+from trizone.operator_tools.launcher.launcher import Launcher, load_or_bootstrap
+from trizone.operator_tools.launcher.options import UpOptions
+from trizone.operator_tools.launcher.supervisor import Child, Command
+from trizone.toolkit.local import ports
+from trizone.toolkit.local.data_directory import DataDirectory, ProcessRecord
 
 
 @dataclass(frozen=True)

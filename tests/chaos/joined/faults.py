@@ -5,7 +5,7 @@ import time
 from itertools import cycle, product
 
 from tests.chaos.joined.regions import ACCOUNTS, EVENTUAL, SPARED, STRONG, VECTOR_INDEX
-from trizone.local.data_directory import DataDirectory
+from trizone.toolkit.local.data_directory import DataDirectory
 
 VICTIMS = {
     "a node": ("storagenode", 1),

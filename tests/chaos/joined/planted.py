@@ -7,7 +7,7 @@ import zlib
 from tests.chaos.joined import comparisons
 from tests.chaos.joined.regions import ADDED_INDEX, EVENTUAL, FLOODED, HOME, METERED, RECEIPTS, SPARED, STRONG
 from tests.simulation.workloads.items import name_of
-from trizone.launcher.supervisor import how_it_ended
+from trizone.operator_tools.launcher.supervisor import how_it_ended
 
 PLANTED = {}
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.drills import DrillCommand, fetch, printed_address
 from trizone.cluster.system.processes import is_running
-from trizone.local.data_directory import DataDirectory
+from trizone.toolkit.local.data_directory import DataDirectory
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 

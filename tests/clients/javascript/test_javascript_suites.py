@@ -23,7 +23,7 @@ from pathlib import Path
 import pytest
 
 from tests.clients.environments import HOME, INSTALL_SECONDS_MAX, RUN_SECONDS_MAX, Client, NotHereError, prepare
-from trizone.suites.summary import NO_REQUESTS
+from trizone.testing.redirect.summary import NO_REQUESTS
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + RUN_SECONDS_MAX)]
 

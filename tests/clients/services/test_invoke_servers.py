@@ -12,9 +12,9 @@ from tests.clients.environments import INSTALL_SECONDS_MAX, NotHereError
 from tests.clients.servers import ministack
 from tests.support.launching import eventually
 from trizone import Cluster
-from trizone.client.mappings import MappingClient
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
+from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + 120)]
 

@@ -11,15 +11,15 @@ from botocore.exceptions import ClientError
 from tests.integration.threaded_services import ThreadedServices
 from tests.support.launching import eventually
 from trizone.autoadmin.calls.audited import AUDITED
-from trizone.client.kept_records import audit_records
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
 from trizone.cluster.clients.commands import Throttling
 from trizone.cluster.monitoring.log_lines import AUDIT_LOGGER
 from trizone.cluster.net.transport import Handlers
 from trizone.dynamo.access.user import User
 from trizone.errors import AccessError
 from trizone.router.access.credentials import KnownKey
+from trizone.toolkit.client.kept_records import audit_records
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 SCHEMA = {
     "BillingMode": "PAY_PER_REQUEST",

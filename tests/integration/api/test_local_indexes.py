@@ -13,7 +13,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from trizone import Cluster
-from trizone.launcher.services import Services
+from trizone.testing.embedded.services import Services
 
 INVALID = "One or more parameter values were invalid: "
 UNPROJECTED = "x" * 5000

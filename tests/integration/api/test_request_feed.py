@@ -12,9 +12,6 @@ from tests.integration.console.samples import key, new_table
 from tests.integration.threaded_services import ThreadedServices
 from trizone import Cluster
 from trizone.cli.requests import Watcher
-from trizone.client.kept_records import kept_requests
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
 from trizone.cluster.monitoring import traffic, usage_feed
 from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.console.model import forms
@@ -23,6 +20,9 @@ from trizone.dynamo.errors import ApiError
 from trizone.errors import AccessError
 from trizone.router import gateway
 from trizone.router.access.credentials import KnownKey
+from trizone.toolkit.client.kept_records import kept_requests
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 TABLES = "arn:aws:dynamodb:*:*:table/"
 

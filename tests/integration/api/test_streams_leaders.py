@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from examples import stream_aggregate
-from trizone.launcher.services import Services
+from trizone.testing.embedded.services import Services
 
 pytestmark = pytest.mark.extended
 

@@ -9,9 +9,9 @@ from tests.integration.api.streams import all_records, arn_of, create, key
 from tests.support.endpoint import VALIDATION, Http, new_table, random_name, refused
 from tests.support.strict import both_positions
 from trizone import Cluster
-from trizone.client.router_client import RouterClient, strict_rules_of
-from trizone.client.target import parse_endpoint
 from trizone.dynamo.strict import StrictRule
+from trizone.toolkit.client.router_client import RouterClient, strict_rules_of
+from trizone.toolkit.client.target import parse_endpoint
 
 UNITS = {"ProvisionedThroughput": {"ReadCapacityUnits": 1, "WriteCapacityUnits": 1}}
 BOUNDS = {"MinCapacity": 1, "MaxCapacity": 9}

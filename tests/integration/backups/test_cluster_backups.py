@@ -58,7 +58,10 @@ def test_a_cluster_of_another_size_comes_back_from_the_archive_and_the_key_file(
         put(client, "prices", a=2)
         began = time.time()
         behind = Mock(wraps=time, time=lambda: began - 86_400)  # the operator's clock must not date the backups
-        with patch("trizone.backup.backup.time", behind), patch("trizone.backup.copies.time", behind):
+        with (
+            patch("trizone.operator_tools.backup.backup.time", behind),
+            patch("trizone.operator_tools.backup.copies.time", behind),
+        ):
             assert "2 tables and 2 users" in command("cluster", "backup", "nightly")
         dates = [each["BackupCreationDateTime"].timestamp() for each in client.list_backups()["BackupSummaries"]]
         assert min(dates) > began - 1

@@ -12,7 +12,7 @@ from tests.integration.backups.sites import Site, client_at
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.support.launching import eventually, running
 from trizone.__main__ import main
-from trizone.backup import restore
+from trizone.operator_tools.backup import restore
 
 pytestmark = pytest.mark.timeout(240)
 

@@ -17,8 +17,8 @@ import pytest
 from tests.simulation.checkers.restores import BOUND_S, WriteHistory, recovery_request, table_request
 from tests.support.launching import eventually, finished, pids_of, running, status_of
 from tests.support.seaweed import Seaweed
-from trizone.client import connect
 from trizone.dynamo.errors import ApiError
+from trizone.toolkit.client import connect
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 TABLE = "ledger"

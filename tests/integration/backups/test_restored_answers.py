@@ -19,9 +19,9 @@ from tests.support.fakes.kinesis import FakeKinesis
 from tests.support.launching import eventually
 from tests.support.samples import stacks as samples
 from trizone.__main__ import main
-from trizone.client import connect
-from trizone.client.mappings import MappingClient
 from trizone.router.apis.registry import APIS
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.mappings import MappingClient
 
 MANUAL = Path(__file__).parents[3] / "docs" / "running" / "backups.md"
 ARN = "arn:aws:dynamodb:us-east-1:000000000000:table/"

@@ -18,9 +18,6 @@ from tests.support.invoke_server import InvokeServer
 from tests.support.launching import eventually
 from tests.support.samples import stacks as samples
 from trizone.__main__ import main
-from trizone.backup import backup, restore
-from trizone.backup.rows import RelayedRows
-from trizone.client import connect
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError, decode_document
 from trizone.cluster.archive.stack_copy import StackCopy
@@ -31,6 +28,9 @@ from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
 from trizone.errors import ClientError
+from trizone.operator_tools.backup import backup, restore
+from trizone.operator_tools.backup.rows import RelayedRows
+from trizone.toolkit.client import connect
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 

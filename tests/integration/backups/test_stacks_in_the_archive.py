@@ -12,9 +12,6 @@ from tests.integration.backups.sites import StackSite
 from tests.support.launching import eventually
 from tests.support.samples import stacks as samples
 from trizone.__main__ import main
-from trizone.backup.rows import RelayedRows
-from trizone.backup.verify import ArchiveCheck
-from trizone.client import connect
 from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.archive.stack_copy import StackCopy
 from trizone.cluster.key_range import ALL_KEYS
@@ -24,6 +21,9 @@ from trizone.cluster.net.transport import TransportError
 from trizone.cluster.requests.call import Call, PartitionSplitError
 from trizone.cluster.wire import storage_pb2
 from trizone.errors import ClientError
+from trizone.operator_tools.backup.rows import RelayedRows
+from trizone.operator_tools.backup.verify import ArchiveCheck
+from trizone.toolkit.client import connect
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 

@@ -17,13 +17,13 @@ from tests.integration.backups.transfers import EVERY_TYPE, KEYS, items, lines, 
 from tests.support.simulated.machine import SeededRandom
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.client.router_client import RouterClient
 from trizone.cluster.objects.folder import FolderStore
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.formats.export_lines import ItemChange
 from trizone.formats.manifests import Export
 from trizone.router.jobs.table_scan import RecordPage
 from trizone.router.transfers.export_writer import ExportState, ExportWriter
+from trizone.toolkit.client.router_client import RouterClient
 
 
 @pytest.fixture(scope="module")
@@ -284,7 +284,7 @@ def test_an_export_that_fails_at_any_file_leaves_nothing_that_looks_whole(
 
     monkeypatch.setattr(FolderStore, "_put", filling)
     if is_killed:
-        monkeypatch.setattr("trizone.loading.exporting._discard", lambda _: None)
+        monkeypatch.setattr("trizone.data_tools.loading.exporting._discard", lambda _: None)
     for left[0] in range(8):
         code, output = table("export", source, folder := tmp_path / str(left[0]))
         assert (code, "No space left" in output) == (1, True)
@@ -320,7 +320,7 @@ def test_an_export_fails_if_its_table_is_created_again(client, table, tmp_path, 
 @pytest.mark.parametrize("rows", [1, 20])
 def test_an_import_stops_if_its_table_is_created_again(client, table, tmp_path, name, monkeypatch, rows):
     for module in ("importing", "loading"):
-        monkeypatch.setattr(f"trizone.loading.{module}.ROUND_WRITES", 2)
+        monkeypatch.setattr(f"trizone.data_tools.loading.{module}.ROUND_WRITES", 2)
     recreate_before("BatchWriteItem", client, name, monkeypatch)
     (tmp_path / "a.json").write_text(lines(range(rows)))
     code, output = table("import", tmp_path, "--name", name, "--key", "pk")

@@ -13,10 +13,10 @@ from openpyxl import Workbook
 from tests.support.samples.packed_files import ITEMS, gzipped, json_lines, tar_of
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
+from trizone.data_tools.loading.seeding import SeedClient, load_seed
 from trizone.errors import CommandError
-from trizone.loading.seeding import SeedClient, load_seed
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 pytestmark = pytest.mark.extended
 
@@ -123,7 +123,7 @@ def test_a_dump_of_several_tables(client, load, tmp_path, names, packing):
 
 def test_an_archive_beyond_the_limit_is_refused(load, tmp_path, monkeypatch):
     saved(tmp_path / "dump/items.json", item("a"))
-    monkeypatch.setattr("trizone.loading.archives.UNPACKED_BYTES_MAX", 5)
+    monkeypatch.setattr("trizone.data_tools.loading.archives.UNPACKED_BYTES_MAX", 5)
     assert "unpack it yourself" in load(shutil.make_archive(str(tmp_path / "dump"), "zip", tmp_path, "dump"))[1]
 
 

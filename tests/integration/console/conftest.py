@@ -6,8 +6,8 @@ import pytest
 from playwright.sync_api import expect
 
 from bench.harness.browser import CHROMIUM, chromium
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 
 @pytest.fixture(scope="module")  # Playwright's event loop must end before any asynchronous test

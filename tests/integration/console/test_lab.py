@@ -10,9 +10,9 @@ from bench.harness.browser import ANNOUNCEMENT, visit
 from tests.integration.console.samples import MARKUP
 from tests.integration.console.user import choose, fill, press, section, tab_to
 from tests.support.launching import eventually, running
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
-from trizone.design.file.reading import prediction_of
+from trizone.data_tools.design.file.reading import prediction_of
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 pytestmark = pytest.mark.slow
 KEY, SECRET = "TRIZEXAMPLEEXAMPLE03", "a-secret-for-this-test"

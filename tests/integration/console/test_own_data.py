@@ -11,10 +11,10 @@ from bench.harness.browser import ANNOUNCEMENT, visit
 from tests.integration.console.samples import ATTRIBUTES, BINARY, MARKUP, key
 from tests.integration.console.user import choose, fill, press, section
 from tests.support.launching import eventually, running
-from trizone.client import connect
 from trizone.console.model import forms
 from trizone.dynamo.errors import ApiError
 from trizone.faults import Faults
+from trizone.toolkit.client import connect
 
 pytestmark = pytest.mark.slow
 OVERFLOW = "[...document.querySelectorAll('html, .q-table__middle')].some(each => each.scrollWidth > each.clientWidth)"

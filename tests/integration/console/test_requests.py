@@ -15,8 +15,6 @@ from tests.integration.console.samples import ATTRIBUTES, BINARY, QUOTES, key, n
 from tests.support.launching import eventually
 from tests.support.samples.designs import shop
 from trizone import Cluster
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
 from trizone.console.lab.pages import export
 from trizone.console.model import forms, item_actions, paging, stream_tail
 from trizone.console.model.actions import ApiAction
@@ -27,6 +25,8 @@ from trizone.console.session import ConsoleSession
 from trizone.console.transfers import SearchExport
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Throughput
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 KNOWN = {client.name: client for client in CLIENTS}
 TOOLS = {

@@ -14,14 +14,14 @@ from playwright.sync_api import expect
 from bench.harness.browser import ANNOUNCEMENT, running_console, visit
 from tests.integration.console.user import fill, press, submit, upload
 from tests.support.launching import running
-from trizone.backup.backup import list_backups
-from trizone.client import connect
-from trizone.client.target import parse_endpoint
 from trizone.console.model import cluster_forms
 from trizone.console.operations import perform
 from trizone.console.session import ConsoleSession
 from trizone.errors import AccessError, CommandError
-from trizone.local.discovery import find_directory
+from trizone.operator_tools.backup.backup import list_backups
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.local.discovery import find_directory
 
 ADMIN, READER, SECRET = "TRIZEXAMPLEEXAMPLE01", "TRIZEXAMPLEEXAMPLE02", "a-secret-for-this-test"
 POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "dynamodb:List*", "Resource": "*"}]}

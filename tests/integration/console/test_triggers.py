@@ -10,12 +10,12 @@ from bench.harness.browser import running_console, visit
 from tests.integration.console.samples import MARKUP, key, new_table
 from tests.integration.console.user import press, section
 from trizone import Cluster
-from trizone.client.mappings import MappingClient
-from trizone.client.target import parse_endpoint
 from trizone.console.model import trigger_view
 from trizone.console.session import ConsoleSession
 from trizone.console.trigger_watch import TriggerWatch
 from trizone.dynamo.errors import ApiError
+from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.client.target import parse_endpoint
 
 pytestmark = pytest.mark.extended
 

@@ -24,9 +24,9 @@ from tests.support.encrypted_tables import (
 from tests.support.launching import eventually
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.client.cluster_client import ClusterClient
-from trizone.client.target import parse_endpoint
 from trizone.router.backups import restores
+from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 DISABLED = "KMS key disabled error: com.amazonaws.services.kms.model.DisabledException: "
 STREAM = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}}

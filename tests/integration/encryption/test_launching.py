@@ -9,10 +9,10 @@ from tests.support.encrypted_tables import INACCESSIBLE, await_items, await_stat
 from tests.support.launching import eventually, finished, running
 from trizone.__main__ import main
 from trizone.errors import CommandError
-from trizone.launcher.greeting import Started, greeting
-from trizone.launcher.launcher import load_or_bootstrap
-from trizone.launcher.options import UpOptions
-from trizone.local.data_directory import REGIONS_FILE, DataDirectory
+from trizone.operator_tools.launcher.greeting import Started, greeting
+from trizone.operator_tools.launcher.launcher import load_or_bootstrap
+from trizone.operator_tools.launcher.options import UpOptions
+from trizone.toolkit.local.data_directory import REGIONS_FILE, DataDirectory
 
 KMS = {"kms_endpoint": "http://127.0.0.1:1"}  # never called
 

@@ -15,10 +15,10 @@ import pytest
 from tests.integration.faults.programs import NO_RETRIES, create_table, definition, ids, put
 from tests.support.launching import eventually, finished, is_alive, running
 from trizone.__main__ import main
-from trizone.client import connect
-from trizone.client.target import parse_endpoint
 from trizone.faults import FaultError, Faults
-from trizone.local.data_directory import DataDirectory
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.local.data_directory import DataDirectory
 
 pytestmark = pytest.mark.extended
 

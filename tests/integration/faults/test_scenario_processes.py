@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.launching import Up, eventually, finished, running, trizone_command
-from trizone.client import connect
-from trizone.client.target import parse_endpoint
 from trizone.faults import Faults
 from trizone.scenario.health import ailment_of
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.target import parse_endpoint
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,6 @@ import pytest
 from tests.integration.faults.programs import KEYS, definition, put
 from tests.support.launching import ROOT, called
 from trizone import Cluster
-from trizone.client.target import parse_endpoint
 from trizone.dynamo.expressions import update
 from trizone.dynamo.indexes import IndexProjection
 from trizone.router.apis.dynamodb import get_item, put_item, transact_write_items
@@ -21,6 +20,7 @@ from trizone.scenario import experiment, table_reading
 from trizone.scenario.definition import shipped
 from trizone.scenario.timeline import FaultTimeline
 from trizone.scenario.workload import driver, tables
+from trizone.toolkit.client.target import parse_endpoint
 
 pytestmark = pytest.mark.extended
 

@@ -10,13 +10,13 @@ from tests.integration.faults.programs import MANY_RETRIES, NO_RETRIES, create_t
 from tests.support.launching import eventually
 from trizone import Cluster
 from trizone.autoadmin import fault_controller
-from trizone.client import connect
-from trizone.client.target import parse_endpoint
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.faults.model import Fault
 from trizone.cluster.features import Feature
 from trizone.faults import FaultError
 from trizone.router.faults.validation import check_fault
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.target import parse_endpoint
 
 FIRST, SECOND, THIRD = NODES = ("us-east-1a-1", "us-east-1b-1", "us-east-1c-1")
 

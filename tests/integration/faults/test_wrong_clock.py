@@ -21,8 +21,8 @@ from trizone.cluster.security.signing import SigningKey
 from trizone.cluster.timekeeping import keeper, reporting
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.faults import Fault, FaultError
-from trizone.launcher import advancing
 from trizone.router.faults.validation import check_fault
+from trizone.testing.embedded import advancing
 
 HOUR = 3_600
 NODES = FIRST, SECOND, THIRD = "us-east-1a-1", "us-east-1b-1", "us-east-1c-1"

@@ -19,8 +19,8 @@ from botocore.config import Config
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.random_source import SystemRandom
-from trizone.launcher.services import Services
 from trizone.replicator.service import Replicator
+from trizone.testing.embedded.services import Services
 
 START_S = 30.0
 WAIT_S = 20.0

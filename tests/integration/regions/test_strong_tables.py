@@ -27,9 +27,9 @@ from tests.integration.regions.linked import Regions
 from tests.integration.regions.strong_calls import HERE, REGIONS, THERE, THIRD, shown, strong_table, updates
 from tests.support.launching import eventually
 from trizone import Cluster
-from trizone.client.target import parse_endpoint
 from trizone.console.session import ConsoleSession
 from trizone.storagenode.replica_metrics import table_metrics
+from trizone.toolkit.client.target import parse_endpoint
 
 pytestmark = pytest.mark.slow
 

@@ -15,9 +15,9 @@ from trizone import Cluster
 from trizone.__main__ import main, parser
 from trizone.cli.stacks.commands import template_words
 from trizone.cli.up import _add_environment
-from trizone.client.stacks import ItemsAtRiskError, StackClient, StackSource
 from trizone.cluster.features import Feature
 from trizone.errors import RefusedError
+from trizone.toolkit.client.stacks import ItemsAtRiskError, StackClient, StackSource
 
 pytestmark = pytest.mark.extended
 

@@ -6,10 +6,10 @@ import pytest
 
 from tests.integration.stacks.driver import ITEM
 from tests.support.samples.stacks import TTL, table, template, write
-from trizone.client.router_client import RouterClient
-from trizone.client.stacks import StackClient, StackSource
-from trizone.client.target import parse_endpoint
 from trizone.errors import RefusedError
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.stacks import StackClient, StackSource
+from trizone.toolkit.client.target import parse_endpoint
 
 pytestmark = pytest.mark.extended
 

@@ -304,7 +304,7 @@ def test_a_terminal_asks_before_a_build_replaces_that_of_another_project(cluster
     second = built("b", Orders=table("sku"))
     assert not cluster.deploy(built("same", Orders=table())).changed
     assert deploy(second)[0] == 1
-    monkeypatch.setattr("trizone.local.terminal.can_ask", lambda: True)
+    monkeypatch.setattr("trizone.toolkit.terminal.text.can_ask", lambda: True)
     for answer, expected in ((b"\n", 1), (b"yes\n", 0)):
         assert not cluster.deploy(built("a", Orders=table())).changed
         monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(answer)))

@@ -113,7 +113,7 @@ def delivered(stack, cluster):
 
     with pytest.MonkeyPatch.context() as patch:
         for arn, _ in stack.mappings():  # also those of streams that have ended
-            patch.setattr("trizone.handlers.attachment.stream_of", lambda *_, arn=arn, **__: arn)
+            patch.setattr("trizone.testing.handlers.attachment.stream_of", lambda *_, arn=arn, **__: arn)
             cluster.triggers.add(stack.physical(), function, function_name="audit")
     cluster.triggers.wait()
     return keys

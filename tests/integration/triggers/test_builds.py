@@ -17,9 +17,9 @@ from tests.support.handlers import (
     write_files,
 )
 from trizone.errors import SetupError
-from trizone.handlers.definition import Handler
-from trizone.handlers.failure import posted_error
-from trizone.handlers.sources import Build, Code, choose_code, entry_point, find_esbuild
+from trizone.testing.handlers.definition import Handler
+from trizone.testing.handlers.failure import posted_error
+from trizone.testing.handlers.sources import Build, Code, choose_code, entry_point, find_esbuild
 
 
 @pytest.fixture

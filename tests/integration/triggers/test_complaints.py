@@ -13,17 +13,17 @@ import pytest
 
 from tests.integration.api.streams import arn_of, shards_of
 from tests.integration.backups.transfers import ended
-from tests.integration.launcher.calls import connect
+from tests.integration.operator_tools.launcher.calls import connect
 from tests.integration.regions.calls import EAST, WEST, global_table
 from tests.integration.threaded_services import ThreadedServices, client_of
 from tests.support.invoke_server import InvokeServer, keys_of
 from tests.support.launching import eventually, is_alive, pids_of, running
 from trizone import Cluster
-from trizone.client.mappings import MappingClient
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
 from trizone.router.triggers import invoke
 from trizone.router.triggers import mapping_options as options
+from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 pytestmark = pytest.mark.extended
 

@@ -18,8 +18,8 @@ from tests.support.handlers import (
 from tests.support.launching import eventually
 from trizone.dynamo.triggers.batches import NotCalled, Raised
 from trizone.errors import SetupError
-from trizone.handlers.attachment import function_name_for
-from trizone.handlers.definition import find_handler
+from trizone.testing.handlers.attachment import function_name_for
+from trizone.testing.handlers.definition import find_handler
 
 pytestmark = pytest.mark.extended
 

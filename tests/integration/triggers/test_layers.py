@@ -22,10 +22,10 @@ from tests.support.handlers import (
     write_files,
 )
 from trizone.errors import SetupError
-from trizone.handlers import layers
-from trizone.handlers.definition import Handler, find_handler
-from trizone.handlers.failure import posted_error
-from trizone.handlers.layers import Layer, open_layer
+from trizone.testing.handlers import layers
+from trizone.testing.handlers.definition import Handler, find_handler
+from trizone.testing.handlers.failure import posted_error
+from trizone.testing.handlers.layers import Layer, open_layer
 
 pytestmark = pytest.mark.extended
 

@@ -15,9 +15,6 @@ from tests.integration.threaded_services import ThreadedServices, client_of
 from tests.support.launching import eventually
 from tests.support.samples.access import allow, policy
 from trizone import Cluster
-from trizone.client.mappings import MappingClient
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
 from trizone.cluster.catalog import mappings as catalog_mappings
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
@@ -25,6 +22,9 @@ from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.router.access.credentials import KnownKey
 from trizone.router.triggers import mappings, status
 from trizone.router.triggers.progress_table import ProgressTable
+from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
 
 PREFIX = "arn:aws:lambda:us-east-1:000000000000:"
 INVALID = "InvalidParameterValueException"

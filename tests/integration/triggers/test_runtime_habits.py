@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.handlers import handler_in, needs_node, write_files
 from trizone.dynamo.triggers.batches import NotCalled
-from trizone.handlers.layers import Layer
+from trizone.testing.handlers.layers import Layer
 
 pytestmark = pytest.mark.extended
 

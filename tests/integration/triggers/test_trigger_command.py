@@ -26,10 +26,10 @@ from tests.support.launching import eventually, finished, running
 from tests.support.sources import ROOT
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.client import connect
-from trizone.client.mapping_host import HostConnection
-from trizone.client.target import parse_endpoint
 from trizone.cluster.consumer.remote import RemoteHost
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.mapping_host import HostConnection
+from trizone.toolkit.client.target import parse_endpoint
 
 pytestmark = pytest.mark.extended
 

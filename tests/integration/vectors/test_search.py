@@ -14,9 +14,9 @@ from tests.support.encrypted_tables import INACCESSIBLE, QUICK, await_status, un
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.cli.requests import Watcher
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
-from trizone.client.usage_watch import UsageWatcher
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.client.usage_watch import UsageWatcher
 
 WAITING = {"index_wait_seconds": 30}
 

@@ -15,14 +15,14 @@ from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
 from trizone.autoadmin.archive.writer import TableWriter
-from trizone.backup.sources import TablePast, backups_of
-from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of, read_latest
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.records import BACKUPS, ArchivedPeriod
 from trizone.cluster.blocks.loader import BlockLoader
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.objects.store import StoreUnavailableError
+from trizone.operator_tools.backup.sources import TablePast, backups_of
+from trizone.operator_tools.backup.verify import ArchiveCheck
 from trizone.router.jobs import runner
 
 pytestmark = pytest.mark.extended

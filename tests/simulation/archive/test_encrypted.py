@@ -17,10 +17,10 @@ from tests.support.encrypted_tables import under
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.autoadmin.archive.upkeep import Upkeep
-from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.records import BACKUPS
+from trizone.operator_tools.backup.verify import ArchiveCheck
 
 pytestmark = pytest.mark.extended
 

@@ -18,8 +18,6 @@ from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.context import UPLOAD_WAIT_MAX_S, ArchiverContext
 from trizone.autoadmin.archive.forks import inherited_manifest
 from trizone.autoadmin.archive.writer import TableWriter
-from trizone.backup.sources import TablePast, backup_choice, backups_of
-from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import copy_of, latest_keys, read_latest
 from trizone.cluster.archive.encoding import encode_document
@@ -29,6 +27,8 @@ from trizone.cluster.archive.records import BACKUPS, Fork
 from trizone.cluster.objects.store import StoreFullError
 from trizone.cluster.settings import DEFAULT_ARCHIVE_BYTES_PER_SECOND
 from trizone.dynamo.errors import ApiError
+from trizone.operator_tools.backup.sources import TablePast, backup_choice, backups_of
+from trizone.operator_tools.backup.verify import ArchiveCheck
 from trizone.router.backups.other_regions import OtherRegion
 
 pytestmark = pytest.mark.extended

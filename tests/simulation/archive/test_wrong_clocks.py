@@ -20,12 +20,12 @@ from tests.support.builders.router import OfflineCatalog, request_context
 from tests.support.simulated.machine import SimulatedClock, true_time
 from tests.support.simulated.objects import MemoryObjectStore
 from trizone.autoadmin.archive.upkeep import GRACE_MS
-from trizone.backup.sources import TablePast
 from trizone.cluster.archive.catalog_copy import latest_keys, read_latest
 from trizone.cluster.archive.records import BACKUPS
 from trizone.cluster.catalog.jobs import ENDED_JOBS_KEPT_S, JOBS
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError
+from trizone.operator_tools.backup.sources import TablePast
 from trizone.router.backups.other_regions import OtherRegion
 from trizone.router.backups.times import restore_source
 
@@ -352,7 +352,7 @@ MUTANTS = {
     ),
     "readers trust a manifest from the future": (
         "older release",
-        "backup.sources.timeline_for",
+        "operator_tools.backup.sources.timeline_for",
         lambda saved, *_: saved.times,
     ),
     "a guess leaves no doubt": ("guessed", f"{ARCHIVER}.table_clock.TableClock._stop", nothing),

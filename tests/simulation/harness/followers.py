@@ -8,8 +8,8 @@ from typing import Final
 
 from tests.simulation.harness.cluster import SimulatedCluster
 from trizone.cluster.catalog.topology import Partition
-from trizone.launcher.followers import add_all_followers
 from trizone.storagenode.node import StorageNode
+from trizone.testing.embedded.followers import add_all_followers
 
 WATCH_INTERVAL_S: Final = 0.005
 BEGAN_LAZY: Final = "lazy partitions"

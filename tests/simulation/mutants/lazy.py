@@ -10,9 +10,9 @@ from tests.simulation.mutants.replication import patched
 from tests.simulation.scenarios.lazy import LazyPlan, run_lazy
 from tests.simulation.scenarios.storm import Features
 from trizone.autoadmin import service
-from trizone.launcher import followers
 from trizone.storagenode.feeds.propagation import IndexSender
 from trizone.storagenode.replicas.registry import Replicas
+from trizone.testing.embedded import followers
 
 PLAN: Final = LazyPlan(seconds=0.2, calm_seconds=1.0, features=Features(), weights={"kill router": 1.0}, grows=True)
 

@@ -28,8 +28,6 @@ from tests.simulation.scenarios.scenario import Failed, started
 from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.objects import MemoryObjectStorage, MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.backup.sources import TablePast, backups_of
-from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of, read_latest
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.history import items_of
@@ -38,6 +36,8 @@ from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchivedPeriod
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.objects.store import ObjectStoreError
+from trizone.operator_tools.backup.sources import TablePast, backups_of
+from trizone.operator_tools.backup.verify import ArchiveCheck
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 
 TABLE = "ledger"

@@ -13,8 +13,8 @@ from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import make_table, started
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.client.status_model import status_of
 from trizone.cluster.clients.survey import take_survey
+from trizone.toolkit.client.status_model import status_of
 
 TABLE = "items"
 TIMEOUT_S = 5.0

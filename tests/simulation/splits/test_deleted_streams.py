@@ -8,10 +8,10 @@ from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import run_splitting
 from trizone.autoadmin.plans.view import View
-from trizone.client.status_model import partitions
 from trizone.cluster.catalog.convert import update_to_wire
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.storagenode.replica_metrics import table_metrics
+from trizone.toolkit.client.status_model import partitions
 
 pytestmark = pytest.mark.extended
 

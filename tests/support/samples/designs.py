@@ -3,10 +3,10 @@
 import tomllib
 
 from tests.support.sources import ROOT
-from trizone.design.file.reading import design_of
-from trizone.design.prediction import Prediction
-from trizone.design.report import report_of
-from trizone.design.sample import Sample
+from trizone.data_tools.design.file.reading import design_of
+from trizone.data_tools.design.prediction import Prediction
+from trizone.data_tools.design.report import report_of
+from trizone.data_tools.design.sample import Sample
 
 EXAMPLES = ROOT / "examples/designs"
 PLACE = {"put": "order", "per_second": 1_500}

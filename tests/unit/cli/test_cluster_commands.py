@@ -13,8 +13,8 @@ from trizone.cluster.configuration import read_settings
 from trizone.cluster.security.secrets import read_keyring
 from trizone.cluster.security.tls import TlsCredentials, TlsError, TlsFiles
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.local.certificates import now
 from trizone.router.access.credentials_file import read_credentials
+from trizone.toolkit.local.certificates import now
 
 
 def _run(*arguments: object) -> int:

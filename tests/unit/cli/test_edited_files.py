@@ -17,7 +17,7 @@ from trizone.cluster.security.secrets import SecretError, check_private, make_ke
 from trizone.cluster.security.tls import TlsCredentials, TlsFiles
 from trizone.cluster.settings import RouterSettings, SettingsError
 from trizone.errors import CommandError
-from trizone.launcher.tls import make_certificates
+from trizone.operator_tools.launcher.tls import make_certificates
 from trizone.router.access.credentials_file import read_credentials
 
 

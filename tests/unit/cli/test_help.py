@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from trizone.__main__ import main, parser
-from trizone.local.help_page import EXAMPLES_MAX, examples_of, explanation
+from trizone.toolkit.terminal.help_page import EXAMPLES_MAX, examples_of, explanation
 
 TOP = parser()
 COMMANDS = list(TOP.walk())

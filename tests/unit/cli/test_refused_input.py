@@ -7,7 +7,6 @@ import pytest
 from tests.support.simulated.objects import MemoryObjectStore
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.backup.copies import cluster_backups
 from trizone.cli.cluster_backups.backup_commands import print_backups
 from trizone.cli.user import read_policy
 from trizone.cluster.archive.catalog_copy import CATALOGS, copy_of
@@ -16,9 +15,10 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.split_keys import cut_at
 from trizone.cluster.runtime.text_files import TextError, parse_toml
 from trizone.cluster.settings import AutoAdminSettings, SettingsError, check_settings
+from trizone.data_tools.loading.schema import read_schema, schema_with_keys
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.loading.schema import read_schema, schema_with_keys
+from trizone.operator_tools.backup.copies import cluster_backups
 from trizone.scenario.definition import read_scenario
 
 

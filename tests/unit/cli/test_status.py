@@ -7,12 +7,12 @@ import json
 import pytest
 
 from trizone.cli.report import show
-from trizone.client.status_model import Status, partitions, status_of
 from trizone.cluster.clients.survey import Survey, take_survey
 from trizone.cluster.replica_problems import REMEDIES, ReplicaProblem
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.table import KeySchema, Table, encode_table
-from trizone.local.data_directory import ProcessRecord
+from trizone.toolkit.client.status_model import Status, partitions, status_of
+from trizone.toolkit.local.data_directory import ProcessRecord
 
 ZONES = {1: "a", 2: "b", 3: "c"}
 

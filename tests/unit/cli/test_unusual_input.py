@@ -10,22 +10,22 @@ from types import SimpleNamespace
 import pytest
 
 from trizone.__main__ import main
-from trizone.client.dynamo_client import signing_key_in
 from trizone.cluster.configuration import parse_settings
 from trizone.cluster.settings import RouterSettings, SettingsError, StorageNodeSettings, format_settings
 from trizone.errors import CommandError, SetupError
-from trizone.launcher.composition import overridden
-from trizone.launcher.logs import show_logs
-from trizone.launcher.options import UpOptions, check_options
-from trizone.launcher.regions import region_ports
-from trizone.local.arguments import Parser
-from trizone.local.data_directory import DataDirectory
+from trizone.operator_tools.launcher.composition import overridden
+from trizone.operator_tools.launcher.logs import show_logs
+from trizone.operator_tools.launcher.options import UpOptions, check_options
+from trizone.operator_tools.launcher.regions import region_ports
+from trizone.toolkit.client.dynamo_client import signing_key_in
+from trizone.toolkit.local.data_directory import DataDirectory
+from trizone.toolkit.terminal.arguments import Parser
 
 KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESSION_TOKEN": "t", "AWS_REGION": "r"}
 
 
 def test_credentials_from_a_windows_file_give_the_same_signature(monkeypatch):
-    monkeypatch.setattr("trizone.client.dynamo_client.time", SimpleNamespace(time=lambda: 1e9))
+    monkeypatch.setattr("trizone.toolkit.client.dynamo_client.time", SimpleNamespace(time=lambda: 1e9))
     from_windows = {name: value + "\r" for name, value in KEYS.items()}
     assert signing_key_in(from_windows) == signing_key_in(KEYS) is not None
 

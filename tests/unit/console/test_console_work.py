@@ -12,8 +12,8 @@ import pytest
 from trizone.console import cluster_backups
 from trizone.console.long_jobs import JOBS_MAX, counted_as_long_job, run_long_job
 from trizone.console.transfers import import_upload
+from trizone.data_tools.loading.options import ImportOptions
 from trizone.errors import AccessError
-from trizone.loading.options import ImportOptions
 
 
 def test_long_jobs_leave_the_pages_their_threads_and_a_further_one_is_refused():

@@ -11,10 +11,10 @@ from prometheus_client.exposition import generate_latest
 
 from tests.support.samples.regional import WEST
 from trizone.cli.regions import show_status
-from trizone.client.replicators import links_through
 from trizone.cluster.clients.survey import ReplicatorSurvey
 from trizone.cluster.wire import regions_pb2
 from trizone.replicator.status import JournalMetrics, LinkState, ReplicatorMetrics, TableLink
+from trizone.toolkit.client.replicators import links_through
 
 NOW = 1_000.0
 

@@ -13,7 +13,6 @@ from prometheus_client import CollectorRegistry, generate_latest
 from tests.support.fakes.router import CLUSTER
 from tests.support.simulated.machine import SeededRandom
 from tests.unit.router.empty_admin import EmptyAutoAdmin
-from trizone.client.status_model import status_of
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.net.listener import bind
 from trizone.cluster.net.memory_transport import MemoryTransport
@@ -22,6 +21,7 @@ from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import admin_pb2
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router
+from trizone.toolkit.client.status_model import status_of
 
 LIST = b"POST / HTTP/1.1\r\nHost: h\r\nX-Amz-Target: DynamoDB_20120810.ListTables\r\nContent-Length: 2\r\n\r\n{}"
 

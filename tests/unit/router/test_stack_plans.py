@@ -30,13 +30,13 @@ from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.console.model.table_view import TableDetails, with_regions
 from trizone.console.model.templates import cloudformation
 from trizone.dynamo.definition.spec import TableSpec
+from trizone.formats.templates.stack import StackScope, StackTemplate, parse
 from trizone.router.apis.cloudformation.dry_run import dry_run
 from trizone.router.stacks import planning
 from trizone.router.stacks.model import TABLE_TYPES, Stack, StackInput
 from trizone.router.stacks.provider import Site
 from trizone.router.stacks.table_definition import define_global_table
 from trizone.router.stacks.table_requests import create_request
-from trizone.templates.stack import StackScope, StackTemplate, parse
 
 REGIONS = ("us-east-1", "eu-west-1", "eu-north-1")
 CLOCK = ManualClock()

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from trizone.client.status_model import AutoAdminStatus, NodeProblem, PartitionStatus, Status
 from trizone.scenario.health import StatusChanges
+from trizone.toolkit.client.status_model import AutoAdminStatus, NodeProblem, PartitionStatus, Status
 
 PARTITION = PartitionStatus("orders", 1, ("00", "ff"), 1, "a", ())
 WHOLE = Status("", (), (PARTITION,), auto_admins=(AutoAdminStatus("admin", "leader", 1, 1, 1),))

@@ -2,11 +2,11 @@
 
 import pytest
 
-from trizone.client.status_model import Status
 from trizone.cluster.faults.model import Fault
-from trizone.local.data_directory import ProcessRecord
 from trizone.scenario.definition import read_scenario
 from trizone.scenario.targets import in_one_zone, with_names_of
+from trizone.toolkit.client.status_model import Status
+from trizone.toolkit.local.data_directory import ProcessRecord
 
 
 def status_with(*routers):

@@ -15,7 +15,7 @@ from tools.drill.containers import ContainerDeployment, docker_problem
 from tools.drill.deployment import REGIONS
 from tools.drill.project import DEPLOY, DrillProject
 from tools.drill.verdicts import last_writer_check, rebuild_check
-from trizone.client.status_model import PartitionStatus, ReplicaStatus
+from trizone.toolkit.client.status_model import PartitionStatus, ReplicaStatus
 
 APART = {"us": {"a": "us"}, "eu": {"a": "eu"}}
 AGREED = {"us": {"a": "eu"}, "eu": {"a": "eu"}}

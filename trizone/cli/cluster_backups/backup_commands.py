@@ -7,16 +7,16 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
-from trizone.backup.backup import create_backup, delete_backup, list_backups
-from trizone.backup.copies import CatalogFile, shown_time
-from trizone.backup.listing import State
-from trizone.backup.restore import RestoreOptions, restore_cluster
 from trizone.cli.report import print_json
-from trizone.client import client_for
-from trizone.client.cluster_client import ClusterClient
 from trizone.errors import CommandError
-from trizone.local.progress import ProgressEvent, print_progress, print_progress_to_stderr, warn
-from trizone.local.terminal import counted, print_table
+from trizone.operator_tools.backup.backup import create_backup, delete_backup, list_backups
+from trizone.operator_tools.backup.copies import CatalogFile, shown_time
+from trizone.operator_tools.backup.listing import State
+from trizone.operator_tools.backup.restore import RestoreOptions, restore_cluster
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.terminal.progress import ProgressEvent, print_progress, print_progress_to_stderr, warn
+from trizone.toolkit.terminal.text import counted, print_table
 
 _FAILURES: Final[dict[State, str]] = {
     "failed": "could not be restored",

@@ -9,8 +9,8 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from trizone.client.target import Endpoint, add_target, parse_endpoint
-from trizone.local.arguments import Parser
+from trizone.toolkit.client.target import Endpoint, add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser
 
 CLOCKS_DIFFER_S = 60
 

@@ -12,17 +12,17 @@ import time
 from pathlib import Path
 from typing import Any, Final
 
-from trizone.backup.verify import ArchiveTarget, Finding, Report, running_target, verify_archives
-from trizone.client import client_for, connect
-from trizone.client.target import DATA_DEFAULT, Endpoint, SettingsFiles
 from trizone.cluster.archive.periods import Period, exact_time
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.configuration import environment_values
 from trizone.cluster.settings import ARCHIVE, RouterSettings, Settings
 from trizone.errors import ClientError, CommandError
-from trizone.launcher.composition import overridden
-from trizone.local.progress import ProgressEvent, clear_progress, replace_line, warn
-from trizone.local.terminal import GREEN, RED, Styled, counted, print_table, printable, progress_bar
+from trizone.operator_tools.backup.verify import ArchiveTarget, Finding, Report, running_target, verify_archives
+from trizone.operator_tools.launcher.composition import overridden
+from trizone.toolkit.client import client_for, connect
+from trizone.toolkit.client.target import DATA_DEFAULT, Endpoint, SettingsFiles
+from trizone.toolkit.terminal.progress import ProgressEvent, clear_progress, replace_line, warn
+from trizone.toolkit.terminal.text import GREEN, RED, Styled, counted, print_table, printable, progress_bar
 
 TERMINAL_INTERVAL_S: Final = 0.2
 LOG_INTERVAL_S: Final = 5.0

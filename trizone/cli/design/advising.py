@@ -16,22 +16,22 @@ from typing import Final, NamedTuple
 import msgspec
 
 from trizone.cli.design.printing import print_report
-from trizone.client.router_client import RouterClient
-from trizone.client.target import parse_endpoint
-from trizone.client.usage_watch import POLL_S, UsageWatcher
 from trizone.cluster.configuration import ADVISE_VARIABLE
 from trizone.cluster.monitoring.usage_feed import UsagePage
-from trizone.design.advice.advice import Advice
-from trizone.design.advice.observation import Observation
-from trizone.design.costs import Prices
-from trizone.design.file.reading import FILE_BYTES_MAX, document_of, located, prices_of
-from trizone.design.model import DesignError
-from trizone.design.sample import TABLE
-from trizone.design.usage import TableUse, figure
+from trizone.data_tools.design.advice.advice import Advice
+from trizone.data_tools.design.advice.observation import Observation
+from trizone.data_tools.design.costs import Prices
+from trizone.data_tools.design.file.reading import FILE_BYTES_MAX, document_of, located, prices_of
+from trizone.data_tools.design.model import DesignError
+from trizone.data_tools.design.sample import TABLE
+from trizone.data_tools.design.usage import TableUse, figure
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.local.temporary import temporary_folder
-from trizone.local.terminal import counted, printable
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.client.usage_watch import POLL_S, UsageWatcher
+from trizone.toolkit.local.temporary import temporary_folder
+from trizone.toolkit.terminal.text import counted, printable
 
 SECONDS_MIN: Final = 1.0
 DRAIN_TIMEOUT_S: Final = 5.0

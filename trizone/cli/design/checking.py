@@ -8,15 +8,15 @@ from contextlib import closing
 from pathlib import Path
 
 from trizone.cli.design.printing import print_report
-from trizone.client.router_client import client_error
-from trizone.design.cluster_runs import checked_usage, client_of, create_tables
-from trizone.design.file.reading import FILE_BYTES_MAX, located, prediction_of
-from trizone.design.load import run_load
-from trizone.design.model import DesignError
-from trizone.design.report import report_of
+from trizone.data_tools.design.cluster_runs import checked_usage, client_of, create_tables
+from trizone.data_tools.design.file.reading import FILE_BYTES_MAX, located, prediction_of
+from trizone.data_tools.design.load import run_load
+from trizone.data_tools.design.model import DesignError
+from trizone.data_tools.design.report import report_of
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.in_process import Cluster
+from trizone.toolkit.client.router_client import client_error
 
 
 def check(path: Path, load_s: int, *, strict: bool, as_json: bool) -> int:

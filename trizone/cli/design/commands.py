@@ -7,10 +7,10 @@ import logging
 from pathlib import Path
 
 from trizone.cli.stacks.commands import FILE_HELP, add_template_options
-from trizone.client import client_for
-from trizone.client.target import DATA_DEFAULT, add_target
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, number_between, positive_number
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import DATA_DEFAULT, add_target
+from trizone.toolkit.terminal.arguments import Parser, number_between, positive_number
 
 LOAD_S = 10
 SCALE_MAX = 1e9

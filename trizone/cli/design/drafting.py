@@ -12,17 +12,17 @@ from pathlib import Path
 import msgspec
 
 from trizone.cli.design.sources import FileSource, live_table
-from trizone.client import client_for
-from trizone.client.stacks import StackSource
-from trizone.design.drafts.draft import TABLES_MAX, Draft, TableSource
-from trizone.design.file.reading import FILE_BYTES_MAX
-from trizone.design.model import DesignError
+from trizone.data_tools.design.drafts.draft import TABLES_MAX, Draft, TableSource
+from trizone.data_tools.design.file.reading import FILE_BYTES_MAX
+from trizone.data_tools.design.model import DesignError
 from trizone.dynamo.definition.members import used_attributes
 from trizone.dynamo.table import Table
 from trizone.errors import CommandError
-from trizone.local.output_files import write_output
-from trizone.local.progress import warn
-from trizone.local.terminal import counted, printable
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.stacks import StackSource
+from trizone.toolkit.local.output_files import write_output
+from trizone.toolkit.terminal.progress import warn
+from trizone.toolkit.terminal.text import counted, printable
 
 
 def init(arguments: argparse.Namespace) -> int:

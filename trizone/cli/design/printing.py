@@ -8,11 +8,11 @@ from math import ceil
 
 import msgspec
 
-from trizone.design.findings import subject_of
-from trizone.design.report import DesignReport, LoadResult
-from trizone.design.usage import PARTITIONS, PartitionLoad, PatternUse, Units, figure
-from trizone.local.sizes import size_text
-from trizone.local.terminal import GREEN, RED, Styled, counted, print_table, printable
+from trizone.data_tools.design.findings import subject_of
+from trizone.data_tools.design.report import DesignReport, LoadResult
+from trizone.data_tools.design.usage import PARTITIONS, PartitionLoad, PatternUse, Units, figure
+from trizone.toolkit.terminal.sizes import size_text
+from trizone.toolkit.terminal.text import GREEN, RED, Styled, counted, print_table, printable
 
 WIDTH = 120
 

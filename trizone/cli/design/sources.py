@@ -12,9 +12,10 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from trizone.client.router_client import RouterClient
-from trizone.client.stacks import StackSource
-from trizone.design.drafts.draft import ITEMS_MAX, TableSource
+from trizone.data_tools.design.drafts.draft import ITEMS_MAX, TableSource
+from trizone.data_tools.loading.options import ImportOptions
+from trizone.data_tools.loading.reading import file_rows
+from trizone.data_tools.loading.schema import checked_schema, schema_of
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import row_key
@@ -22,17 +23,16 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item
 from trizone.errors import CommandError
 from trizone.formats.rows import FileRow, Findings
-from trizone.loading.options import ImportOptions
-from trizone.loading.reading import file_rows
-from trizone.loading.schema import checked_schema, schema_of
+from trizone.formats.templates import kinds
+from trizone.formats.templates.errors import NotATemplateError, TemplateError
+from trizone.formats.templates.files.loading import LoadOptions, load
+from trizone.formats.templates.stack import StackScope, StackTemplate
 from trizone.router.jobs.bulk_writes import put_of
 from trizone.router.stacks.model import Definition, PropertyError
 from trizone.router.stacks.table_definition import define_global_table, define_table, ttl_attribute
 from trizone.router.stacks.table_requests import create_request
-from trizone.templates import kinds
-from trizone.templates.errors import NotATemplateError, TemplateError
-from trizone.templates.files.loading import LoadOptions, load
-from trizone.templates.stack import StackScope, StackTemplate
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.stacks import StackSource
 
 SOURCE_BYTES_MAX: Final = 64 << 20
 SEGMENTS: Final = 50

@@ -8,7 +8,7 @@ from functools import partial, reduce
 from typing import TypeAlias
 
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser
+from trizone.toolkit.terminal.arguments import Parser
 
 ParserFactory: TypeAlias = Callable[[str | None], Parser]
 """Builds the command line with one command, or for None with all."""

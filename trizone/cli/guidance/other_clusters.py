@@ -7,9 +7,9 @@ import os
 import shlex
 from contextlib import suppress
 
-from trizone.client.target import Endpoint, parse_endpoint
 from trizone.errors import NoClusterError, NoRouterError
-from trizone.local.ports import ALL_ADDRESSES, HOST
+from trizone.toolkit.client.target import Endpoint, parse_endpoint
+from trizone.toolkit.local.ports import ALL_ADDRESSES, HOST
 
 _VARIABLES = ("AWS_ENDPOINT_URL_DYNAMODB", "AWS_ENDPOINT_URL")
 _THIS_MACHINE = (HOST, ALL_ADDRESSES, "localhost", "::1")
@@ -28,7 +28,7 @@ def advice_after(error: BaseException | None, arguments: argparse.Namespace) -> 
 
 def other_cluster(tried_port: int | None = None) -> str:
     """Return a space and a sentence with the option for a local cluster, or "". The SDKs' endpoint comes first."""
-    from trizone.local.discovery import running_clusters  # other errors need no asyncio
+    from trizone.toolkit.local.discovery import running_clusters  # other errors need no asyncio
 
     clusters = [each for each in running_clusters() if each.port != tried_port]
     if (found := _sdk_endpoint()) and found[1].port != tried_port:

@@ -11,13 +11,13 @@ from typing import Final
 
 from trizone.cli.stacks.actions import deploy_at_start, warn
 from trizone.cli.stacks.commands import template_parser, template_words
-from trizone.client.router_client import RouterClient
-from trizone.client.stacks import ItemsAtRiskError
-from trizone.client.target import parse_endpoint
 from trizone.dynamo.reasons import Reason
 from trizone.errors import ClientError, RefusedError
-from trizone.launcher.parent import die_with_parent
-from trizone.local.terminal import printable
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.stacks import ItemsAtRiskError
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.local.parent import die_with_parent
+from trizone.toolkit.terminal.text import printable
 
 UPGRADE_TIMEOUT_S: Final = 60
 """The first start of a new version raises the feature level only after some seconds."""

@@ -16,14 +16,14 @@ from typing import TextIO
 
 from trizone.cli.stacks.first_region import client_of_first_region
 from trizone.cli.stacks.seeds import wants_seeds
-from trizone.client import client_for
-from trizone.client.router_client import RouterClient
-from trizone.client.stack_plans import NAME_ADVICE, PlannedChange, ProposedChanges
-from trizone.client.stacks import ItemsAtRiskError, StackClient, StackSource
 from trizone.errors import CommandError, RefusedError
-from trizone.local.progress import print_progress_to_stderr
-from trizone.local.terminal import DELETE_ADVICE, confirm_loss, counted, print_table, printable
 from trizone.stacks import DeployedStack
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.stack_plans import NAME_ADVICE, PlannedChange, ProposedChanges
+from trizone.toolkit.client.stacks import ItemsAtRiskError, StackClient, StackSource
+from trizone.toolkit.terminal.progress import print_progress_to_stderr
+from trizone.toolkit.terminal.text import DELETE_ADVICE, confirm_loss, counted, print_table, printable
 
 
 def deploy(arguments: argparse.Namespace) -> None:
@@ -42,7 +42,7 @@ def deploy(arguments: argparse.Namespace) -> None:
             stack = client.apply(proposed, delete_items=arguments.delete_items, is_confirmed=True)
     show_end(proposed, stack, report)
     if proposed.seeds:
-        from trizone.loading.seeding import load_seed
+        from trizone.data_tools.loading.seeding import load_seed
 
         load_seed(router, proposed.seeds, print_progress_to_stderr)
     if arguments.json:

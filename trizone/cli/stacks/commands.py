@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Final
 
 from trizone.cli.stacks.seeds import wants_seeds
-from trizone.client.target import add_target, parse_endpoint
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser
+from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser
 
 FILE_HELP: Final = "a CloudFormation or SAM template, serverless.yml, cdk.out, or a folder with one of them"
 

@@ -8,11 +8,11 @@ import shlex
 import sys
 from pathlib import Path
 
-from trizone.client import connect
-from trizone.client.cluster_client import ClusterClient
-from trizone.client.target import locate
-from trizone.local.data_directory import REGIONS_FILE, known_replicators
-from trizone.local.terminal import printable
+from trizone.toolkit.client import connect
+from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.client.target import locate
+from trizone.toolkit.local.data_directory import REGIONS_FILE, known_replicators
+from trizone.toolkit.terminal.text import printable
 
 
 def client_of_first_region(arguments: argparse.Namespace) -> ClusterClient:

@@ -10,14 +10,14 @@ from typing import Any, NoReturn
 
 from trizone.cli.report import print_json
 from trizone.cli.stacks.first_region import client_of_first_region
-from trizone.client import client_for
-from trizone.client.destination import server_kind
-from trizone.client.router_client import RouterClient
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.local.terminal import confirm_loss, print_table, printable
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.destination import server_kind
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.terminal.text import confirm_loss, print_table, printable
 
 _INDEX_KINDS = {"GlobalSecondaryIndexes": "global", "LocalSecondaryIndexes": "local", "VectorIndexes": "vector"}
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import argparse
 
-from trizone.cli.backfill.commands import add_backfill_commands
 from trizone.cli.status import define_tables
-from trizone.cli.table_files.commands import add_file_commands
-from trizone.cli.table_loading.commands import add_copy_command
-from trizone.client.target import add_target, parse_endpoint
-from trizone.local.arguments import Parser
+from trizone.cli.table.backfill_options import add_backfill_commands
+from trizone.cli.table.copy_options import add_copy_command
+from trizone.cli.table.file_options import add_file_commands
+from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser
 
 
 def define_table(table: Parser) -> None:

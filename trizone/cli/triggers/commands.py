@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from trizone.cli.stacks.commands import add_template_options
-from trizone.client.target import add_target, parse_endpoint
-from trizone.local.arguments import Parser, number_between, positive_number
+from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser, number_between, positive_number
 
 _MAPPING_OPTIONS: dict[str, dict[str, Any]] = {
     "--starting-position": {

@@ -12,8 +12,8 @@ import orjson
 
 from trizone.dynamo.triggers.batches import Record, RecordBatch
 from trizone.dynamo.triggers.failures import RETRIES_EXHAUSTED, Failure
-from trizone.handlers.failure import HandlerError
-from trizone.local.terminal import counted, printable
+from trizone.testing.handlers.failure import HandlerError
+from trizone.toolkit.terminal.text import counted, printable
 
 RECORDS_SHOWN: Final = 5
 TEXT_MAX: Final = 300

@@ -11,24 +11,24 @@ from pathlib import Path
 from typing import Any, Final
 
 from trizone.cli.stacks.actions import say, source_of
-from trizone.client.mappings import MappingClient
-from trizone.client.router_client import RouterClient, client_error
-from trizone.client.stacks import REVIEW, StackClient, is_from_elsewhere, remembered_parameters, scope_of
 from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.errors import ClientError, CommandError, RefusedError, SetupError
-from trizone.handlers.attachment import function_of, stream_of, table_of
-from trizone.handlers.definition import RESERVED_VARIABLES, Handler, find_handler
-from trizone.handlers.follower import Subscription
-from trizone.handlers.launch import node_libraries
-from trizone.handlers.layers import Layer, open_layer
-from trizone.handlers.sources import SUFFIXES, Build, choose_code, entry_point, handler_file
-from trizone.templates import kinds
-from trizone.templates.files.functions import TemplateHandler, handlers
-from trizone.templates.files.project import fingerprints, project_folder
-from trizone.templates.files.reading import ProjectFiles
-from trizone.templates.files.samconfig import find_config, unused_settings
-from trizone.templates.names import LocalTable
-from trizone.templates.stack import PENDING, StackTemplate, TemplateError
+from trizone.formats.templates import kinds
+from trizone.formats.templates.files.functions import TemplateHandler, handlers
+from trizone.formats.templates.files.project import fingerprints, project_folder
+from trizone.formats.templates.files.reading import ProjectFiles
+from trizone.formats.templates.files.samconfig import find_config, unused_settings
+from trizone.formats.templates.names import LocalTable
+from trizone.formats.templates.stack import PENDING, StackTemplate, TemplateError
+from trizone.testing.handlers.attachment import function_of, stream_of, table_of
+from trizone.testing.handlers.definition import RESERVED_VARIABLES, Handler, find_handler
+from trizone.testing.handlers.follower import Subscription
+from trizone.testing.handlers.launch import node_libraries
+from trizone.testing.handlers.layers import Layer, open_layer
+from trizone.testing.handlers.sources import SUFFIXES, Build, choose_code, entry_point, handler_file
+from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.client.router_client import RouterClient, client_error
+from trizone.toolkit.client.stacks import REVIEW, StackClient, is_from_elsewhere, remembered_parameters, scope_of
 
 _DEPLOYED: Final = ("CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE")
 

@@ -7,12 +7,12 @@ import json
 import time
 from typing import Any
 
-from trizone.client import client_for
-from trizone.client.mappings import MappingClient
 from trizone.dynamo.errors import suppress_api_errors
 from trizone.errors import CommandError
-from trizone.handlers.attachment import function_of, table_of
-from trizone.local.terminal import RED, YELLOW, Styled, print_table
+from trizone.testing.handlers.attachment import function_of, table_of
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.terminal.text import RED, YELLOW, Styled, print_table
 
 
 def list_mappings(arguments: argparse.Namespace) -> None:

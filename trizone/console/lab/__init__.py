@@ -1,1 +1,1 @@
-"""The design lab as a pure model: it builds design documents, and `trizone/design/` does the arithmetic."""
+"""The design lab as a pure model: it builds design documents, and `trizone/data_tools/design/` does the arithmetic."""

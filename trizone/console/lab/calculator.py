@@ -8,10 +8,10 @@ from typing import NamedTuple
 from trizone.console.lab.inputs import counted, number_text
 from trizone.console.lab.outcomes import CACHED, checked
 from trizone.console.lab.workload import KB, READ, WRITE, CostInputs
-from trizone.design.costs import Bill, BilledUse, Prices, bill_of, provisioned_units
-from trizone.design.report import CostShare
-from trizone.design.sample import TABLE
-from trizone.design.usage import DesignFinding, PatternUse, Units
+from trizone.data_tools.design.costs import Bill, BilledUse, Prices, bill_of, provisioned_units
+from trizone.data_tools.design.report import CostShare
+from trizone.data_tools.design.sample import TABLE
+from trizone.data_tools.design.usage import DesignFinding, PatternUse, Units
 from trizone.dynamo.capacity import READ_UNIT_SIZE, WRITE_UNIT_SIZE, read_units, write_units
 
 

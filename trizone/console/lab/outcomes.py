@@ -6,13 +6,13 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 
 from trizone.console.model.actions import ApiAction, Json
 from trizone.console.model.cells import escape_invisible
-from trizone.design.file.reading import design_of
-from trizone.design.findings import hot_partition
-from trizone.design.prediction import Prediction
-from trizone.design.report import DesignReport, report_of
-from trizone.design.sample import Sample
-from trizone.design.table_request import table_request
-from trizone.design.usage import PartitionLoad, figure
+from trizone.data_tools.design.file.reading import design_of
+from trizone.data_tools.design.findings import hot_partition
+from trizone.data_tools.design.prediction import Prediction
+from trizone.data_tools.design.report import DesignReport, report_of
+from trizone.data_tools.design.sample import Sample
+from trizone.data_tools.design.table_request import table_request
+from trizone.data_tools.design.usage import PartitionLoad, figure
 from trizone.dynamo.definition.spec import TableSpec
 
 CACHED: Final = 128

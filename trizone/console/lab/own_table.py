@@ -11,7 +11,7 @@ from trizone.console.lab.outcomes import LoadView, load_view
 from trizone.console.model.item_actions import search
 from trizone.console.model.paging import Send
 from trizone.console.model.sampling import EntityTypes, read_sample, values_of
-from trizone.design.usage import KEYS_SHOWN, LoadCounter, key_text
+from trizone.data_tools.design.usage import KEYS_SHOWN, LoadCounter, key_text
 from trizone.dynamo.capacity import write_units
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.indexes import IndexProjection

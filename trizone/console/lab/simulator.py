@@ -8,9 +8,9 @@ from typing import NamedTuple
 from trizone.console.lab.inputs import counted
 from trizone.console.lab.outcomes import CACHED, LoadView, Tone, checked, write_loads
 from trizone.console.lab.shop import BY_CUSTOMER, BY_KEY, IN_PERIOD, ORDERS_PER_SECOND, QUERIES, TABLE_NAME, ShopChoice
-from trizone.design.prediction import Prediction
-from trizone.design.report import CostShare, DesignReport
-from trizone.design.usage import DesignFinding, PatternUse
+from trizone.data_tools.design.prediction import Prediction
+from trizone.data_tools.design.report import CostShare, DesignReport
+from trizone.data_tools.design.usage import DesignFinding, PatternUse
 
 
 class QueryVerdict(NamedTuple):

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from trizone.console.lab.inputs import NumberInput
 from trizone.console.model.actions import Json
-from trizone.design.costs import GB, Prices
+from trizone.data_tools.design.costs import GB, Prices
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size
 
 KB: Final = 1_024

@@ -10,7 +10,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from trizone.cluster.catalog.splits import DELETED_MARK
-from trizone.local.sizes import size_text
+from trizone.toolkit.terminal.sizes import size_text
 
 UNKNOWN: Final = "–"
 _GOOD: Final = {"ok", "on", "up", "active", "available", "completed", "enabled", "insert", "leader", "follower"}

@@ -8,9 +8,6 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from trizone.client.clock_status import describe_clocks
-from trizone.client.sickness_status import describe_sickness
-from trizone.client.status_model import PartitionStatus, Status, health_of
 from trizone.cluster.catalog.splits import DELETED_MARK
 from trizone.cluster.faults.model import FaultStatus
 from trizone.console.model.cells import (
@@ -25,6 +22,9 @@ from trizone.console.model.cells import (
     table_link,
 )
 from trizone.console.model.table_view import key_label
+from trizone.toolkit.client.clock_status import describe_clocks
+from trizone.toolkit.client.sickness_status import describe_sickness
+from trizone.toolkit.client.status_model import PartitionStatus, Status, health_of
 
 REFRESH_S: Final = 0.5
 REFRESH_PER_PARTITION_S: Final = 0.005

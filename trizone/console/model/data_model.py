@@ -16,7 +16,7 @@ from trizone.console.model.values import CELL_LENGTH_MAX, key_text, value_text
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.keys import encode_sort, kind_and_content
 from trizone.dynamo.values import Item
-from trizone.local.terminal import counted
+from trizone.toolkit.terminal.text import counted
 
 SAMPLE_ITEMS: Final = 1_000
 ATTRIBUTES_MAX: Final = 30

@@ -13,7 +13,7 @@ from trizone.console.model.values import parse_value, parse_vector
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.expressions.placeholders import Placeholders
 from trizone.dynamo.values import Item
-from trizone.local.terminal import counted
+from trizone.toolkit.terminal.text import counted
 
 KEY_OPERATORS: Final = {
     **{sign: f"{{}} {sign} {{}}" for sign in ("=", "<", "<=", ">", ">=")},

@@ -19,8 +19,8 @@ from trizone.cluster.monitoring.request_feed import (
     units_text,
 )
 from trizone.console.model.cells import UNKNOWN, Cells, GridCell, escape_invisible, lines, share
-from trizone.design.costs import Prices
-from trizone.local.terminal import counted
+from trizone.data_tools.design.costs import Prices
+from trizone.toolkit.terminal.text import counted
 
 RECORDS_KEPT: Final = 500
 """A large record counts as several."""

@@ -8,7 +8,13 @@ from typing import Final, Generic, NamedTuple, TypeVar
 
 from trizone.console.model.actions import ApiAction, Json
 from trizone.console.model.paging import Send
-from trizone.design.drafts.entities import NAME_LENGTH_MAX, entities_in, key_prefixes, prefix_pattern, type_attribute
+from trizone.data_tools.design.drafts.entities import (
+    NAME_LENGTH_MAX,
+    entities_in,
+    key_prefixes,
+    prefix_pattern,
+    type_attribute,
+)
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import kind_and_content
 from trizone.dynamo.table import KeySchema

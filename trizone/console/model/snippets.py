@@ -9,9 +9,9 @@ import shlex
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from trizone.client.dynamo_client import STREAM_OPERATIONS
 from trizone.console.model.actions import ApiAction, ClientOptions
 from trizone.console.model.templates import cloudformation, terraform
+from trizone.toolkit.client.dynamo_client import STREAM_OPERATIONS
 
 LINE_LENGTH: Final = 80
 COMMAND_BYTES_MAX: Final = 100_000

@@ -25,7 +25,7 @@ from trizone.dynamo.definition.members import capacity_members
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.table import Throughput
 from trizone.dynamo.values import Item
-from trizone.local.terminal import counted
+from trizone.toolkit.terminal.text import counted
 
 _STRONG: Final = ("Consistency", "STRONG")
 

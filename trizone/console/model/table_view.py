@@ -19,7 +19,7 @@ from trizone.console.model.cells import (
 from trizone.console.model.forms import DISTANCES, VIEWS
 from trizone.console.model.values import TYPES
 from trizone.dynamo.definition.spec import TableSpec
-from trizone.local.terminal import counted
+from trizone.toolkit.terminal.text import counted
 
 _INDEXES: Final = {"GlobalSecondaryIndexes": "global", "LocalSecondaryIndexes": "local", "VectorIndexes": "vector"}
 _LEAVING: Final = ("DELETING", "CREATION_FAILED")

@@ -9,7 +9,7 @@ from typing import Final
 from trizone.console.model.actions import Json
 from trizone.console.model.cells import UNKNOWN, Cells, GridCell, badge, count_text, time_text
 from trizone.dynamo.errors import ApiError
-from trizone.handlers.attachment import function_of
+from trizone.testing.handlers.attachment import function_of
 
 _OPTIONS: Final[dict[str, tuple[object, str]]] = {
     "BatchSize": (None, "batch {:,}"),

@@ -9,7 +9,7 @@ from trizone.console.model.actions import Action, ApiAction, ClientOptions
 from trizone.console.model.snippets import snippets, trizone_command
 from trizone.console.pages.widgets import ModeSwitch, box, message_of, text
 from trizone.console.session import EXPECTED_ERRORS
-from trizone.local.terminal import command_line
+from trizone.toolkit.terminal.text import command_line
 
 TOOLS: Final = ("AWS CLI", "boto3", "JavaScript", "CloudFormation", "Terraform", "Shell")
 _COPY: Final = """async ({target}) => {

@@ -11,11 +11,11 @@ from typing import Generic, TypeVar
 from nicegui import ui
 from nicegui.elements.mixins.text_element import TextElement
 
-from trizone.client.router_client import ADVICE
 from trizone.console.model.cells import badge
 from trizone.console.session import EXPECTED_ERRORS
 from trizone.dynamo.errors import ApiError
 from trizone.errors import AccessError
+from trizone.toolkit.client.router_client import ADVICE
 
 T = TypeVar("T")
 MESSAGE_LENGTH_MAX = 1_000

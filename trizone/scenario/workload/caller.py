@@ -12,13 +12,13 @@ from typing import Any, NamedTuple
 
 import orjson
 
-from trizone.client.dynamo_client import DynamoClient
 from trizone.cluster.security.sigv4 import SERVICE
 from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.errors import ApiError
 from trizone.scenario.checkers.history import FOREVER, ItemOperation, Kind
 from trizone.scenario.checks import ScenarioCheck
 from trizone.scenario.chronicle import Chronicle
+from trizone.toolkit.client.dynamo_client import DynamoClient
 
 CALL_TIMEOUT_S = 60.0
 FIRST_DELAY_S, DELAY_MAX_S = 0.02, 0.25

@@ -8,9 +8,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Self
 
-from trizone.client.dynamo_client import DynamoClient
 from trizone.dynamo.errors import ApiError
-from trizone.local.terminal import counted
 from trizone.scenario.checkers.indexes import wrong_rows
 from trizone.scenario.checks import CheckEvidence, ScenarioCheck
 from trizone.scenario.chronicle import Chronicle
@@ -21,6 +19,8 @@ from trizone.scenario.workload.registers import RegisterClients
 from trizone.scenario.workload.tables import INDEX, WorkloadTables, key_of, number_in
 from trizone.scenario.workload.transfers import BankClients
 from trizone.scenario.workload.writes import CounterClient, PutClient
+from trizone.toolkit.client.dynamo_client import DynamoClient
+from trizone.toolkit.terminal.text import counted
 
 PAUSE_LIMIT_S = 10.0
 """For a scenario that sets none."""

@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple
 
-from trizone.client.router_client import RouterClient
 from trizone.dynamo.errors import ApiError
 from trizone.errors import ClientError
 from trizone.scenario.lease import RENEWAL_INTERVAL_S, FaultLease
+from trizone.toolkit.client.router_client import RouterClient
 
 INDEX = "by-shelf"
 TAG = "trizone-scenario"

@@ -8,11 +8,11 @@ from collections.abc import Iterable
 from random import Random
 from typing import Any
 
-from trizone.client.dynamo_client import DynamoClient
 from trizone.scenario.checkers.bank import OPENING, Bank, BankTransfer, balance_of, wrong_books
 from trizone.scenario.checks import CheckEvidence
 from trizone.scenario.workload.caller import WorkloadCaller
 from trizone.scenario.workload.tables import WorkloadTables, key_of
+from trizone.toolkit.client.dynamo_client import DynamoClient
 
 TRANSFERS_MAX = 40_000
 """More than the longest scenario makes."""

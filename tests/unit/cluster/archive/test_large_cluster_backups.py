@@ -10,12 +10,12 @@ from types import SimpleNamespace
 import pytest
 
 from trizone.autoadmin.archive import forks
-from trizone.backup.copies import cluster_backups, find_entry, open_archive
 from trizone.cluster.archive.catalog_copy import CatalogCopy, cluster_backup_key
 from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.archive.stack_copy import StackCopy
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.settings import RouterSettings
+from trizone.operator_tools.backup.copies import cluster_backups, find_entry, open_archive
 
 STACKS = {"shop": StackCopy("shop", Random(1).randbytes(2_000))}
 

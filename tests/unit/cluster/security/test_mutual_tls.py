@@ -22,7 +22,7 @@ from trizone.cluster.net.transport import Handlers, Server, Stream, TransportErr
 from trizone.cluster.runtime.tasks import RESTARTS
 from trizone.cluster.security.access import CALLERS, ROLES, SERVERS, internal_name, may_call, server_role
 from trizone.cluster.security.tls import TlsError, TlsFiles
-from trizone.local.certificates import now
+from trizone.toolkit.local.certificates import now
 
 METHOD = re.compile(r"^[A-Z][A-Za-z]+/[A-Z][A-Za-z]+$")
 UNARY = ("Node/Status", "Peer/Snapshot", "Admin/CreateTable")

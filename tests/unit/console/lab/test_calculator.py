@@ -7,7 +7,7 @@ import pytest
 from trizone.console.lab.calculator import estimate_of
 from trizone.console.lab.inputs import number_text
 from trizone.console.lab.workload import NUMBERS, PRESETS, PRICES, WRITE_TYPES, CostInputs, inputs_of
-from trizone.design.costs import Prices
+from trizone.data_tools.design.costs import Prices
 
 
 def estimate(**members):

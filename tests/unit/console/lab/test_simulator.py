@@ -9,8 +9,8 @@ from trizone.console.lab.counter import CounterChoice, counter_outcome
 from trizone.console.lab.outcomes import create_action
 from trizone.console.lab.shop import BY_CUSTOMER, IN_PERIOD, IndexChoice, ShopChoice
 from trizone.console.lab.simulator import shop_outcome
-from trizone.design.file.reading import design_of, document_of
-from trizone.design.file.writing import toml_text
+from trizone.data_tools.design.file.reading import design_of, document_of
+from trizone.data_tools.design.file.writing import toml_text
 
 pytestmark = pytest.mark.extended
 
@@ -142,5 +142,5 @@ def test_the_request_has_the_name_and_keys_and_refuses_a_bad_name():
 
 @pytest.mark.slow
 def test_the_console_starts_without_the_design_code():
-    code = "import sys, trizone.console.server; print([each for each in sys.modules if 'trizone.design' in each])"
+    code = "import sys, trizone.console.server; print([each for each in sys.modules if 'trizone.data_tools.design' in each])"
     assert subprocess.check_output([sys.executable, "-c", code], text=True).strip() == "[]"

@@ -14,7 +14,7 @@ from trizone.console.model.item_actions import search_vectors
 from trizone.console.model.request_tail import RECORDS_KEPT, RequestTail
 from trizone.console.model.templates import terraform
 from trizone.console.model.values import value_text
-from trizone.local.arguments import Parser
+from trizone.toolkit.terminal.arguments import Parser
 
 SAMPLES = {"Table": "-orders", "Delay": "1.5", "Lag": "2", "Node": "a", "Zone": "z", "Next": "3", "Direction": "in"}
 SAMPLES |= {"Process": "router", "Offset": "-90", "Peer": "b", "Share": "0.2", "Period": "1"}

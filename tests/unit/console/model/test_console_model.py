@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.formats.samples import read
-from trizone.client.status_model import PartitionStatus, ReplicaStatus, Status
 from trizone.cluster.catalog.jobs import Job
 from trizone.console.model.actions import ApiAction
 from trizone.console.model.cluster_view import CHIPS_MAX, ClusterPicture
@@ -13,8 +12,9 @@ from trizone.console.model.item_actions import is_read, reads_table
 from trizone.console.model.values import parse_item
 from trizone.dynamo.errors import ApiError
 from trizone.formats import typed_csv
-from trizone.local.data_directory import ProcessRecord
 from trizone.router.http.landing_page import is_browser, landing_page
+from trizone.toolkit.client.status_model import PartitionStatus, ReplicaStatus, Status
+from trizone.toolkit.local.data_directory import ProcessRecord
 
 NODES = tuple(ProcessRecord(name, "storagenode", "r", name, 1, name, "") for name in "abc")
 PARTITION = PartitionStatus(

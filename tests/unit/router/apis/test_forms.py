@@ -7,8 +7,8 @@ from urllib.parse import quote_plus
 import pytest
 
 from trizone.dynamo.errors import ApiError
+from trizone.formats.templates.document import MAX_BYTES
 from trizone.router.apis.cloudformation.protocol import decoded
-from trizone.templates.document import MAX_BYTES
 
 
 @pytest.mark.parametrize("seed", range(5))

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from trizone.console.lab.inputs import dollars
 from trizone.console.lab.outcomes import LoadView, key_value_label
 from trizone.console.pages.widgets import box, text
-from trizone.design.costs import Bill
-from trizone.design.findings import subject_of
-from trizone.design.report import CostShare
-from trizone.design.usage import DesignFinding, figure
+from trizone.data_tools.design.costs import Bill
+from trizone.data_tools.design.findings import subject_of
+from trizone.data_tools.design.report import CostShare
+from trizone.data_tools.design.usage import DesignFinding, figure
 
 
 def draw_load(view: LoadView) -> None:

@@ -17,8 +17,8 @@ from trizone.console.lab.shop import PROJECTIONS
 from trizone.console.lab.workload import NUMBERS, PRESETS, PRICES, CostInputs
 from trizone.console.pages.widgets import ActionButton, Redrawn, box, card, choice_field, text, text_field
 from trizone.console.session import ConsoleSession
-from trizone.design.costs import ITEM_OVERHEAD, MONTH_H, Prices
-from trizone.local.sizes import size_text
+from trizone.data_tools.design.costs import ITEM_OVERHEAD, MONTH_H, Prices
+from trizone.toolkit.terminal.sizes import size_text
 
 _CHOICES: Final[dict[str, tuple[str, Mapping[str, str]]]] = {
     "consistency": ("Read consistency", workload.CONSISTENCIES),

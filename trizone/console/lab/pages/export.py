@@ -11,18 +11,18 @@ from typing import Final
 
 from nicegui import ui
 
-from trizone.client.router_client import RouterClient
 from trizone.console.lab.outcomes import create_action
 from trizone.console.long_jobs import run_long_job
 from trizone.console.model.actions import Json
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, card, sheet, text, text_field
 from trizone.console.session import ConsoleSession
-from trizone.design.cluster_runs import store_sample
-from trizone.design.file.reading import design_of
-from trizone.design.file.writing import toml_text
-from trizone.design.sample import Sample
+from trizone.data_tools.design.cluster_runs import store_sample
+from trizone.data_tools.design.file.reading import design_of
+from trizone.data_tools.design.file.writing import toml_text
+from trizone.data_tools.design.sample import Sample
 from trizone.dynamo.errors import ApiError
+from trizone.toolkit.client.router_client import RouterClient
 
 SAMPLE_S: Final = 60
 """A throttled table gets this long for its items."""

@@ -15,7 +15,7 @@ from trizone.console.lab.shop import IndexChoice, ShopChoice
 from trizone.console.lab.simulator import QueryVerdict, ShopOutcome, shop_outcome
 from trizone.console.pages.widgets import ActionButton, Redrawn, box, card, choice_field, text
 from trizone.console.session import ConsoleSession
-from trizone.design.usage import figure
+from trizone.data_tools.design.usage import figure
 
 
 async def keys_part(session: ConsoleSession) -> None:

@@ -15,7 +15,7 @@ from trizone.console.lab.pages.live import LiveResults
 from trizone.console.long_jobs import run_long_job
 from trizone.console.pages.widgets import ProblemLine, Redrawn, box, card, choice_field, text
 from trizone.console.session import ConsoleSession
-from trizone.design.usage import figure
+from trizone.data_tools.design.usage import figure
 from trizone.dynamo.errors import ApiError
 
 _RATE = shop.RATE._replace(label="Writes a second")

@@ -17,7 +17,7 @@ from trizone.console.pages.table.header import TableHeader
 from trizone.console.pages.table.item_editor import ItemEditor
 from trizone.console.pages.widgets import ActionButton, ModeSwitch, ProblemLine, box, card, text, text_field
 from trizone.dynamo.keys import kind_and_content
-from trizone.local.terminal import counted
+from trizone.toolkit.terminal.text import counted
 
 _TABLE = "The table"  # no index has a space in its name
 

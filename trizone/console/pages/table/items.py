@@ -19,7 +19,7 @@ from trizone.console.pages.table.search_form import SearchForm
 from trizone.console.pages.table.transfer_dialogs import EmptyDialog, ExportDialog, ImportDialog
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, show_document, text
 from trizone.dynamo.values import Item
-from trizone.local.terminal import counted
+from trizone.toolkit.terminal.text import counted
 
 
 async def items_tab(header: TableHeader) -> None:

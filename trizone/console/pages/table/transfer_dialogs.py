@@ -22,8 +22,8 @@ from trizone.console.pages.table.header import TableHeader
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, sheet, text, text_field
 from trizone.console.session import ConsoleSession
 from trizone.console.transfers import SearchExport, import_flags, import_upload
-from trizone.loading.flags import parse_flags
-from trizone.local.terminal import counted
+from trizone.data_tools.loading.flags import parse_flags
+from trizone.toolkit.terminal.text import counted
 
 PREFIX = "trizone-console-"
 _INTO_TABLE = "Reads CSV, plain JSON and DynamoDB JSON. A row replaces the item with the same key."

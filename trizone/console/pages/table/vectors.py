@@ -28,7 +28,7 @@ from trizone.console.pages.widgets import (
 )
 from trizone.dynamo.table import Index
 from trizone.dynamo.values import Item
-from trizone.local.terminal import counted
+from trizone.toolkit.terminal.text import counted
 
 _SIMILAR: Final = "similar to "
 """Precedes the position of a result in the action of its button."""

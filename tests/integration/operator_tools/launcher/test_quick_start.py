@@ -1,0 +1,99 @@
+"""A user's first test imports only what it needs. A router in its own process imports nothing while it serves."""
+
+import gc
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+
+import trizone
+from tests.support.sources import ROOT
+
+pytestmark = pytest.mark.extended
+
+HEAVY = (
+    *("amazon", "cryptography", "grpc", "lark", "nicegui", "obstore", "prometheus_client", "yaml"),
+    *("trizone.cli", "trizone.formats.reader", "trizone.operator_tools.launcher.composition", "trizone.replicator"),
+    *(
+        "trizone.router.partiql",
+        "trizone.router.backups.restore_job",
+        "trizone.router.transfers.export_job",
+        "trizone.router.apis.dynamodb.update_table",
+    ),
+)
+FIRST_TEST = """
+import json, pathlib, sys
+from tests.integration.operator_tools.launcher.tables import create_table
+
+def test_first(trizone_client):
+    table, key = create_table(trizone_client), {"id": {"S": "a"}}
+    trizone_client.put_item(TableName=table, Item=key, ConditionExpression="attribute_not_exists(id)")
+    trizone_client.describe_table(TableName=table)
+    assert trizone_client.scan(TableName=table)["Count"] == 1
+    loaders = {name: type(getattr(module, "__loader__", None)).__name__ for name, module in sys.modules.items()}
+    pathlib.Path("loaders.json").write_text(json.dumps(loaders))
+    assert trizone_client.execute_statement(Statement=f'SELECT * FROM "{table}"')["Items"] == [key]
+"""
+ROUTER = """
+import asyncio, pkgutil, sys
+import trizone.router.__main__ as process
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+
+async def make():
+    settings = process.RouterSettings(cluster_id="any", auto_admins=("admin:1",))
+    process.Router(settings, MemoryTransport(MemoryNetwork()), process.SystemClock(), process.SystemRandom())
+
+asyncio.run(make())
+modules = pkgutil.walk_packages(sys.modules["trizone.router"].__path__, "trizone.router.")
+print(*(name for name in ("prometheus_client.core", *(each.name for each in modules)) if name not in sys.modules))
+"""
+
+
+def test_a_first_test_imports_nothing_heavy_and_pytest_does_not_compile_the_cluster(tmp_path):
+    (tmp_path / "test_first.py").write_text(FIRST_TEST)
+    (tmp_path / "conftest.py").write_text("import trizone.errors\n")
+    run = subprocess.run(
+        [sys.executable, "-m", "pytest", "-p", "no:cacheprovider"],
+        cwd=tmp_path,
+        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        capture_output=True,
+        text=True,
+    )
+    assert run.returncode == 0, run.stdout
+    loaders = json.loads((tmp_path / "loaders.json").read_text())
+    assert [name for name in HEAVY if name in loaders] == []
+    assert loaders["trizone.errors"] == loaders["trizone.router.service"] == "SourceFileLoader"
+
+
+def test_a_router_process_has_all_its_modules_before_it_serves():
+    assert subprocess.check_output([sys.executable, "-c", ROUTER], text=True).split() == []
+
+
+@pytest.mark.parametrize(
+    ("words", "unwanted"),
+    [
+        *((words, "trizone.cli") for words in ("--help", "--version", "stauts")),
+        *(
+            (f"{name} --help", "trizone.toolkit.client.router_client")
+            for name in ("up", "stop", "table", "stack", "trigger")
+        ),
+        *((f"{name} --help", "asyncio") for name in ("status", "node", "user", "fault", "partition", "console")),
+        ("status --help", "trizone.cli.up"),
+        ("router --help", "trizone.toolkit.client"),
+    ],
+)
+def test_a_command_imports_only_what_it_needs(words, unwanted):
+    script = "import atexit, sys, trizone.__main__ as m\natexit.register(lambda: print(*sys.modules))\nm.main()"
+    loaded = subprocess.run(
+        [sys.executable, "-c", script, *words.split()], capture_output=True, text=True
+    ).stdout.split()
+    assert "trizone.toolkit.terminal.arguments" in loaded
+    assert unwanted not in loaded
+
+
+def test_asking_for_the_cluster_again_leaves_the_garbage_collector_alone(monkeypatch):
+    first, calls = trizone.Cluster, []
+    monkeypatch.setattr(gc, "disable", lambda: calls.append("disable"))
+    assert (trizone.Cluster, calls) == (first, [])

@@ -1,0 +1,52 @@
+"""The options of `trizone table export` and `trizone table import`."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+from typing import Final
+
+from trizone.cli.table.destination import add_destination, destination_for
+from trizone.data_tools.loading.flags import add_import_flags, options_from
+from trizone.toolkit.client import client_for
+from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.terminal.arguments import Parser
+from trizone.toolkit.terminal.progress import print_progress
+from trizone.toolkit.terminal.text import counted, printable
+
+
+def add_file_commands(table: Parser) -> None:
+    """Add `export` and `import` to `trizone table`."""
+    export = table.add_subcommand("export", "write a table's items, schema, tags and time to live to a folder", _export)
+    export.add_argument("name", metavar="NAME", help="the table's name")
+    export.add_argument(
+        "folder", type=Path, metavar="FOLDER", help="the folder to write, in the layout of a DynamoDB export"
+    )
+    export.add_argument("--format", choices=("json", "ion"), default="json", help="write the data files in this format")
+    add_target(export, url=parse_endpoint)
+
+    load = table.add_subcommand(
+        "import", "create tables from an export, a model, or CSV, JSON, Ion or Excel files", _import
+    )
+    load.add_argument("folder", type=Path, metavar="FOLDER", help="a folder, an archive or one file")
+    add_import_flags(load)
+    add_destination(load, parse_endpoint)
+
+
+def _export(arguments: argparse.Namespace) -> None:
+    from trizone.data_tools.loading.exporting import export_table
+
+    export_format: Final = "ION" if arguments.format == "ion" else "DYNAMODB_JSON"
+    with client_for(arguments).api() as client:
+        result = export_table(client, arguments.name, arguments.folder, export_format, print_progress)
+    print(printable(f"Exported {counted(result.items, 'item')} of {result.table} to {result.folder}"))
+
+
+def _import(arguments: argparse.Namespace) -> int:
+    from trizone.data_tools.loading.importing import import_path
+
+    with destination_for(arguments) as client:
+        result = import_path(client, arguments.folder, options_from(arguments), print_progress)
+    for table in result.tables:
+        print(table.summary())
+    return 0 if result.complete else 1

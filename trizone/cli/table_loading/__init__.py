@@ -1,1 +1,0 @@
-"""Fills tables from another endpoint, or from a seed folder."""

@@ -1,0 +1,78 @@
+"""The checkpoint and the list of failed items on disk. The list's file also holds the lock."""
+
+from __future__ import annotations
+
+import json
+import os
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from trizone.cluster.system.files import sync_file
+from trizone.data_tools.backfill.checkpoint import BackfillCheckpoint, decode_checkpoint
+from trizone.dynamo.values import Item
+from trizone.toolkit.local.checkpoint_file import CheckpointFile
+from trizone.toolkit.local.data_directory import draft_of
+
+
+class CheckpointFiles(CheckpointFile):
+    """One run at a time holds them, until `close`. All methods raise CommandError."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(path, "backfill", ".failed.jsonl")
+        self.failed_path, self._failed = self._lock_path, self._lock
+
+    def load(self, fresh: BackfillCheckpoint, *, restart: bool, has_undo_file: bool) -> BackfillCheckpoint:
+        """Return the saved checkpoint of the same subject, or else `fresh`."""
+        with self._reporting():
+            if (data := self.read()) is None or restart:
+                return fresh
+            try:
+                saved = decode_checkpoint(data)
+            except ValueError as error:
+                raise self.unusable(str(error)) from None
+            if difference := saved.subject.difference(fresh.subject):
+                if (
+                    not saved.count("changed")
+                    and replace(saved.subject, transform=fresh.subject.transform) == fresh.subject
+                ):
+                    return fresh  # a corrected transform
+                raise self.unusable(f"is for {difference}")
+            if self.failed_path.stat().st_size < saved.failed_bytes:
+                raise self.unusable(f"has lost its list of failed items, {self.failed_path}")
+            if saved.undo_bytes and not has_undo_file:
+                raise self.unusable("is for a run with --undo-file, which this command lacks")
+            return saved
+
+    def uses(self, path: Path) -> bool:
+        """Return whether the path is that of the checkpoint, its draft or the list."""
+        return os.path.realpath(path) in map(os.path.realpath, (self.path, draft_of(self.path), self.failed_path))
+
+    def drop_failures_after(self, size: int) -> None:
+        """Cut the list to `size` bytes, because the items beyond the checkpoint will be seen again."""
+        with self._reporting():
+            self._failed.truncate(size)
+
+    def add_failure(self, key: Item, error: str) -> int:
+        """Append an item to the list, and return the number of bytes added."""
+        rest = line = json.dumps({"Key": key, "Error": error}).encode() + b"\n"
+        with self._reporting():
+            while rest:
+                rest = rest[self._failed.write(rest) :]
+        return len(line)
+
+    def first_failures(self, count: int) -> list[tuple[Item, str]]:
+        """Return the keys and errors of the first failed items."""
+        with self._reporting(), self.failed_path.open("rb") as file:
+            try:
+                return [(each["Key"], each["Error"]) for each in map(json.loads, islice(file, count))]
+            except (ValueError, LookupError, TypeError):  # somebody has edited it
+                return []
+
+    def save(self, content: dict[str, Any]) -> None:
+        """Replace the checkpoint atomically, once the failures that it counts are durable."""
+        with self._reporting():
+            sync_file(self._failed.fileno())
+        super().save(content)

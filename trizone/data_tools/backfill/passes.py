@@ -1,0 +1,149 @@
+"""One pass over a table: a thread scans each segment, and hands its writes to a shared pool of writers.
+
+A scanner records its items in their order, each when it is finished, so a checkpoint never passes an unfinished one.
+Memory holds one page for each scanner and two changes for each writer.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from queue import SimpleQueue
+from typing import Any, Final, TypeAlias
+
+from trizone.data_tools.backfill.checkpoint import BackfillCheckpoint, ItemOutcome
+from trizone.dynamo.keys import key_of
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import Item
+from trizone.toolkit.client.endpoint_client import PAGE_ITEMS_MAX
+
+TICK_INTERVAL_S: Final = 1.0
+STOP_TIMEOUT_S: Final = 3.0
+"""How long a pass that is stopped waits for the requests under way."""
+Write: TypeAlias = Callable[[], ItemOutcome]
+Visit: TypeAlias = Callable[[Item], ItemOutcome | Write]
+"""Finishes an item, or returns the rest of the work for a writer."""
+Pages: TypeAlias = Callable[[int, int, Item | None, int], Iterator[dict[str, Any]]]
+"""Yields a segment's items, as `PacedTable.pages` does."""
+
+
+class BackfillStoppedError(Exception):
+    """Ends a thread's work after another thread has stopped the backfill."""
+
+
+class BackfillStop(threading.Event):
+    """Set when all threads must end."""
+
+    def sleep(self, seconds: float) -> None:
+        """Wait, and raise BackfillStoppedError as soon as the backfill is stopped."""
+        if self.wait(seconds) if seconds else self.is_set():
+            raise BackfillStoppedError
+
+
+class TablePass:
+    """Advances the checkpoint by each outcome, after passing it to `record`, which may raise. Both hold `lock`.
+
+    Setting `has_enough` ends the pass early. Unlike a stop, it leaves the client usable for another pass.
+    """
+
+    def __init__(
+        self,
+        pages: Pages,
+        schema: Table,
+        checkpoint: BackfillCheckpoint,
+        stop: BackfillStop,
+        record: Callable[[Item, ItemOutcome], None],
+    ) -> None:
+        self._pages, self._schema, self._checkpoint, self._stop, self._record = pages, schema, checkpoint, stop, record
+        self.lock, self.has_enough = threading.Lock(), False
+        self._errors: list[BaseException] = []
+
+    def run(self, visit: Visit, writers: int, tick: Callable[[], None], page_items_max: int = PAGE_ITEMS_MAX) -> None:
+        """Scan the rest of each segment, unless stopped. Raises the first error of any thread."""
+        writes: SimpleQueue[tuple[Write, Future[ItemOutcome]] | None] = SimpleQueue()
+        room = threading.Semaphore(2 * writers)
+
+        def submit(item: Item) -> ItemOutcome | Future[ItemOutcome]:
+            if isinstance(work := visit(item), ItemOutcome):
+                return work
+            room.acquire()
+            writes.put((work, future := Future[ItemOutcome]()))
+            return future
+
+        def write() -> None:
+            for work, future in iter(writes.get, None):
+                try:
+                    future.set_result(work())
+                except BaseException as error:
+                    self._fail(error)
+                    future.set_exception(error)
+                room.release()
+
+        def scan(segment: int) -> None:
+            try:
+                self._scan(segment, submit, page_items_max)
+            except BaseException as error:
+                self._fail(error)
+
+        # They are daemons, so that neither the user's function nor a silent server can keep the command from ending.
+        scanners = [
+            threading.Thread(target=scan, args=(at,), daemon=True) for at in range(len(self._checkpoint.segments))
+        ]
+        try:
+            for thread in (*scanners, *(threading.Thread(target=write, daemon=True) for _ in range(writers))):
+                thread.start()
+            while not self._stop.is_set() and not _joined(scanners, TICK_INTERVAL_S):
+                tick()
+        except BaseException:
+            self._stop.set()
+            raise
+        finally:
+            _joined(scanners, STOP_TIMEOUT_S)
+            for _ in range(writers):
+                writes.put(None)
+        if self._errors:
+            raise self._errors[0]
+
+    def _fail(self, error: BaseException) -> None:
+        if not isinstance(error, BackfillStoppedError):
+            self._errors.append(error)
+        self._stop.set()
+
+    def _scan(self, segment: int, submit: Callable[[Item], ItemOutcome | Future[ItemOutcome]], items_max: int) -> None:
+        cursor, segments = self._checkpoint.segments[segment], len(self._checkpoint.segments)
+        for page in () if cursor.done else self._pages(segment, segments, cursor.after, items_max):
+            pending: deque[tuple[Item, ItemOutcome | Future[ItemOutcome]]] = deque()
+            is_cut = False
+            for item in page["Items"]:
+                if is_cut := self._stop.is_set() or self.has_enough:
+                    break
+                pending.append((key_of(self._schema, item), submit(item)))
+                while pending and (isinstance(first := pending[0][1], ItemOutcome) or first.done()):
+                    self._finish(segment, *pending.popleft())
+            while pending:
+                self._finish(segment, *pending.popleft())
+            self._stop.sleep(0)
+            if is_cut:
+                return
+            with self.lock:
+                cursor.after = page.get("LastEvaluatedKey") or None
+                cursor.done = cursor.after is None
+            if self.has_enough:
+                return
+
+    def _finish(self, segment: int, key: Item, result: ItemOutcome | Future[ItemOutcome]) -> None:
+        outcome = result if isinstance(result, ItemOutcome) else result.result()
+        with self.lock:
+            self._record(key, outcome)
+            self._checkpoint.advance(segment, key, outcome)
+
+
+def _joined(threads: list[threading.Thread], seconds: float) -> bool:
+    deadline = time.monotonic() + seconds
+    for thread in threads:
+        if thread.is_alive():
+            thread.join(max(0.0, deadline - time.monotonic()))
+    return not any(thread.is_alive() for thread in threads)

@@ -1,0 +1,90 @@
+"""The warnings about what a backfill may cost the application: its values, and its writes in other regions. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Any, Final, TypeAlias
+
+from trizone.data_tools.backfill.changes import GuardedChange, Overwrite, key_text
+
+WARNINGS_MAX: Final = 20
+"""Further attributes share one warning of each kind, since a function may write any number of names."""
+UNSEEN_VALUES: Final = (
+    "Warning: only {:,} items were checked. In the others, the backfill replaces any different value; "
+    "pass --if-missing to keep those."
+)
+_ACTIONS: Final[dict[Overwrite, str]] = {
+    "replaced": "replaces values of",
+    "retyped": "changes the type of",
+    "removed": "removes",
+}
+_Topic: TypeAlias = tuple[Overwrite, str]
+"""What one warning is about. The name is empty for the attributes beyond `WARNINGS_MAX`."""
+
+
+class OverwriteTally:
+    """Counts the values that changes overwrite, by kind and attribute."""
+
+    def __init__(self) -> None:
+        self._counts = Counter[_Topic]()
+        self._examples: dict[_Topic, str] = {}
+
+    @property
+    def retyped(self) -> set[str]:
+        """The attributes whose type changes."""
+        return {name for kind, name in self._counts if kind == "retyped"}
+
+    def add(self, change: GuardedChange) -> None:
+        """Count the change's item."""
+        topics = set()
+        for topic, name in self._topics(change):
+            topics.add(topic)
+            if topic not in self._examples:
+                self._examples[topic] = _example(change, topic[0], name)
+        self._counts.update(topics)
+
+    def warnings(self, items: int) -> list[str]:
+        """Return a warning for all that was counted among so many items."""
+        return [
+            f"{_opening(topic)} in {count:,} of {items:,} items checked, such as {self._examples[topic]}."
+            for topic, count in sorted(self._counts.items())
+        ]
+
+    def new_warnings(self, change: GuardedChange) -> list[str]:
+        """Return a warning for each thing that the change does and no counted one did."""
+        topics = {topic: name for topic, name in self._topics(change) if topic not in self._examples}
+        return [f"{_opening(each)} in {_example(change, each[0], name)}." for each, name in topics.items()]
+
+    def _topics(self, change: GuardedChange) -> Iterator[tuple[_Topic, str]]:
+        for kind, name in change.overwrites():
+            is_named = (kind, name) in self._examples or len(self._examples) < WARNINGS_MAX
+            yield (kind, name if is_named else ""), name
+
+
+def _opening(topic: _Topic) -> str:
+    kind, name = topic
+    return f"Warning: the backfill {_ACTIONS[kind]} {repr(name[:100]) if name else 'further attributes'}"
+
+
+def _example(change: GuardedChange, kind: Overwrite, name: str) -> str:
+    key = key_text(change.request["Key"])[:300]
+    return f"{key}, from {min(change.old[name])} to {min(change.new[name])}" if kind == "retyped" else key
+
+
+def eventual_regions(description: dict[str, Any]) -> set[str]:
+    """Return the regions of a described table's replicas, unless they are strongly consistent."""
+    if description.get("MultiRegionConsistency") == "STRONG":  # DynamoDB omits EVENTUAL
+        return set()
+    replicas = description.get("Replicas") or description.get("ReplicationGroup") or ()
+    return {str(each.get("RegionName")) for each in replicas if each.get("ReplicaStatus") != "CREATION_FAILED"}
+
+
+def replication_warnings(regions: set[str], own: str) -> list[str]:
+    """Return a warning if the table has eventually consistent replicas in `regions` beside the `own` one."""
+    if not (others := sorted(regions - {own})):
+        return []
+    return [
+        "Warning: this is a global table with eventual consistency, so a change of an item can undo a concurrent write "
+        f"to any of its attributes in {', '.join(others)}. Send all writes to {own} meanwhile."
+    ]

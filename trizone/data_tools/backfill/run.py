@@ -1,0 +1,363 @@
+"""Runs a backfill: either a dry run, or a sample for the warnings, the pass that writes and the pass that counts."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from copy import deepcopy
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from trizone.data_tools.backfill.changes import (
+    ChangePlanner,
+    GuardedChange,
+    LackingInputError,
+    UnconvertibleError,
+    UnsafeTransformError,
+    key_text,
+)
+from trizone.data_tools.backfill.checkpoint import (
+    BackfillCheckpoint,
+    ItemOutcome,
+    SegmentCursor,
+    encode_checkpoint,
+)
+from trizone.data_tools.backfill.checkpoint_files import CheckpointFiles
+from trizone.data_tools.backfill.described_table import DescribedTable, TableRecreatedError
+from trizone.data_tools.backfill.estimate import Estimate, estimate
+from trizone.data_tools.backfill.functions import FunctionTransform
+from trizone.data_tools.backfill.paced_table import PacedTable, WriteHooks, outcome_of
+from trizone.data_tools.backfill.passes import BackfillStop, TablePass, Write
+from trizone.data_tools.backfill.risks import UNSEEN_VALUES, OverwriteTally
+from trizone.data_tools.backfill.templates import TemplateTransform
+from trizone.data_tools.backfill.undo_file import UndoFile
+from trizone.dynamo.capacity import READ_UNIT_SIZE
+from trizone.dynamo.keys import key_of
+from trizone.dynamo.values import Item
+from trizone.errors import CommandError
+from trizone.toolkit.client.endpoint_client import PAGE_ITEMS_MAX, EndpointClient, rough_size
+from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
+
+READS: Final = ("DescribeTable", "DescribeGlobalTable", "Scan", "GetItem")
+HOPELESS_FAILURES: Final = 100
+HOPELESS_SHARE: Final = 0.9
+SAMPLE_ITEMS: Final = 1_000
+SAMPLE_BYTES: Final = 8 << 20
+PREVIEW_S: Final = 3
+"""The sample before the first write ends once it has the read units of so many seconds."""
+EXAMPLES_MAX: Final = 5
+
+
+class BackfillOptions(NamedTuple):
+    """`table` is a name or an ARN. The units are limits for each second, and include the table's indexes."""
+
+    table: str
+    read_units: int
+    write_units: int
+    allow_removal: bool = False
+    segments: int = 8
+    writers: int = 16
+
+
+class BackfillResult(NamedTuple):
+    """The counts of a finished backfill. `remaining` items still needed the change in the final pass."""
+
+    checkpoint: BackfillCheckpoint
+    remaining: int
+    failed: int
+    is_resumed: bool
+
+
+class DryRunResult(NamedTuple):
+    """`sample` has the counts of the items read, and `examples` the keys of the first changes and failures."""
+
+    sample: BackfillCheckpoint
+    examples: list[tuple[Item, ItemOutcome]]
+    estimate: Estimate
+
+
+class TableBackfill:
+    """The constructor describes the table; then call `dry_run` or `run`, once. All three raise CommandError.
+
+    `client` must wait with `stop.sleep`, so that an error or Ctrl-C also ends the requests that are being retried.
+    """
+
+    def __init__(
+        self,
+        client: EndpointClient,
+        stop: BackfillStop,
+        transform: TemplateTransform | FunctionTransform,
+        options: BackfillOptions,
+        on_progress: ProgressCallback,
+    ) -> None:
+        self._options, self._stop, self._on_progress = options, stop, on_progress
+        self._templates = transform if isinstance(transform, TemplateTransform) else None
+        self._target = target = DescribedTable(client, options.table)
+        self._described, self._schema = target.description, target.schema
+        self._planner = ChangePlanner(self._schema, transform, allow_removal=options.allow_removal)
+        self._table = PacedTable(client, options.table, options.read_units, options.write_units, stop.sleep)
+        subject = target.subject(hashlib.sha256(json.dumps(transform.definition).encode()).hexdigest())
+        self._checkpoint = BackfillCheckpoint(subject, [SegmentCursor() for _ in range(options.segments)])
+        self._overwrites, self._overwrites_lock = OverwriteTally(), threading.Lock()
+        self._lacking: list[str] = []
+        self._check_capacity()
+
+    def dry_run(self, sample_items: int | None = None) -> DryRunResult:
+        """Plan the changes of a sample without writing. `sample_items` is 0 for all items, and None for a default."""
+        checkpoint, options = self._checkpoint, self._options
+        size, examples = self._sample(checkpoint, sample_items, SAMPLE_BYTES, is_last_pass=True)
+        self._check_inputs()
+        self._list_lacking()
+        self._warn_of_risks(checkpoint)
+        figures = estimate(checkpoint, size, self._described, options.read_units, options.write_units)
+        return DryRunResult(checkpoint, examples, figures)
+
+    def run(
+        self,
+        path: Path | None = None,
+        *,
+        restart: bool = False,
+        undo_path: Path | None = None,
+        sample_items: int | None = None,
+        confirm: Callable[[], None] | None = None,
+    ) -> BackfillResult:
+        """Change all items, resuming from the checkpoint at `path` (./TABLE.backfill.json) unless `restart` is set.
+
+        It first warns of the risks that a sample shows, as `dry_run` does. If there are any, it calls `confirm`, which
+        raises to decline; with `confirm`, a risk that appears only later stops the run. After CommandError or
+        KeyboardInterrupt, the checkpoint is saved for the next run.
+        """
+        path, undo = path or Path(f"{self._checkpoint.subject.table}.backfill.json"), None
+        with closing(CheckpointFiles(path)) as files, ExitStack() as held:
+            checkpoint = files.load(self._checkpoint, restart=restart, has_undo_file=bool(undo_path))
+            if is_resumed := checkpoint is not self._checkpoint:
+                self._warn(f"Resuming from {path}: {checkpoint.summary()} so far.")
+            self._checkpoint = checkpoint
+            if undo_path:
+                if files.uses(undo_path):
+                    raise CommandError(f"The checkpoint needs {undo_path}; name another file with --undo-file.")
+                undo = held.enter_context(closing(UndoFile(undo_path, is_writable=True)))
+                undo.prepare(checkpoint.subject, checkpoint.undo_bytes, is_function=self._templates is None)
+                if is_resumed and not checkpoint.undo_bytes:
+                    self._warn(f"The earlier run had no undo file, so {undo_path} will lack its changes.")
+                checkpoint.undo_bytes = undo.size
+            if not checkpoint.counting and self._preview(sample_items) and confirm:
+                confirm()
+            files.save(encode_checkpoint(checkpoint))
+            files.drop_failures_after(checkpoint.failed_bytes)
+            self._both_passes(files, undo, needs_consent=bool(confirm))
+            files.finish()
+            self._list_failures(files)
+        self._check_inputs()
+        self._list_lacking()
+        remaining, failed = checkpoint.count("remaining", "late"), checkpoint.count("failed", "late")
+        return BackfillResult(checkpoint, remaining, failed, is_resumed)
+
+    def _sample(
+        self, sample: BackfillCheckpoint, items: int | None, size_max: int, *, is_last_pass: bool
+    ) -> tuple[int, list[tuple[Item, ItemOutcome]]]:
+        """Plan changes from the cursors of `sample` on. Return the bytes read, and the first changes and failures."""
+        items_max = SAMPLE_ITEMS if items is None else items or sys.maxsize
+        size, examples = 0, list[tuple[Item, ItemOutcome]]()
+
+        def visit(item: Item) -> ItemOutcome:
+            nonlocal size
+            with scan.lock:
+                size += rough_size(item)
+            if is_last_pass:
+                self._note_lacking(item)
+            return self._plan(item)
+
+        def record(key: Item, outcome: ItemOutcome) -> None:
+            if outcome.verdict in ("changed", "failed") and sample.count(outcome.verdict) < EXAMPLES_MAX:
+                examples.append((key, outcome))
+            if outcome.change:
+                self._overwrites.add(outcome.change)
+            if sample.scanned >= items_max or (items is None and size > size_max):
+                scan.has_enough = True
+                if is_last_pass:  # the other segments need not wait for their next page
+                    self._stop.set()
+
+        scan = TablePass(self._table.pages, self._schema, sample, self._stop, record)
+        page_items_max = min(PAGE_ITEMS_MAX, 1 + items_max // (4 * len(sample.segments)))
+        try:
+            scan.run(visit, 0, partial(self._report_status, scan, sample, "only reading"), page_items_max)
+        finally:
+            self._on_progress(NO_STATUS)
+        return size, examples
+
+    def _preview(self, sample_items: int | None) -> bool:
+        """Warn of the risks in a sample of the unfinished items, and return whether there are any."""
+        sample = BackfillCheckpoint(self._checkpoint.subject, deepcopy(self._checkpoint.segments))
+        size_max = min(SAMPLE_BYTES, PREVIEW_S * self._options.read_units * READ_UNIT_SIZE)
+        self._sample(sample, sample_items, size_max, is_last_pass=False)
+        return self._warn_of_risks(sample)
+
+    def _warn_of_risks(self, sample: BackfillCheckpoint) -> bool:
+        """Warn of what the application may lose, and return whether there is anything."""
+        warnings = self._overwrites.warnings(sample.scanned)
+        if self._templates and not self._templates.if_missing:
+            if warnings:
+                warnings.append("Pass --if-missing to keep the values that items have.")
+            elif not sample.is_done:
+                warnings.append(UNSEEN_VALUES.format(sample.scanned))
+            if self._templates.strings & self._overwrites.retyped:
+                warnings.append("--set writes strings; use --set-json for a number or another type.")
+        warnings += self._target.warnings + (self._templates.warnings if self._templates else [])
+        for each in warnings:
+            self._warn(each)
+        return bool(warnings)
+
+    def _check_capacity(self) -> None:
+        """Warn of each limit that leaves the application nothing of the provisioned units."""
+        provisioned, options = self._described.get("ProvisionedThroughput") or {}, self._options
+        limits = [
+            ("read", options.read_units, "the table", provisioned.get("ReadCapacityUnits")),
+            ("write", options.write_units, "the table", provisioned.get("WriteCapacityUnits")),
+        ]
+        for index in self._schema.global_indexes:
+            limits.append(("write", options.write_units, f"the index {index.name}", index.throughput.write))
+        for kind, limit, owner, units in limits:
+            if units and limit >= units:
+                cause = f"{owner} has {units} {kind} units"
+                self._warn(f"--{kind}-units {limit} may throttle the application, because {cause}.")
+
+    def _check_inputs(self) -> None:
+        """Complain if no item fits the templates. A misspelt name would otherwise look like a finished backfill."""
+        checkpoint, templates = self._checkpoint, self._templates
+        lacking, unchanged = checkpoint.count("lacking"), checkpoint.count("unchanged")
+        if not templates or not lacking or checkpoint.count("changed", "failed", "deleted", "remaining", "late"):
+            return
+        which, names = "without the new attributes" if unchanged else "read", map(repr, sorted(templates.inputs))
+        sentence = (
+            f"None of the {lacking:,} items {which} has all the attributes of the templates: "
+            f"{', '.join(names)}. Names are top-level, and the only format is {{name:08}}.{templates.advice}"
+        )
+        if checkpoint.is_done and not unchanged:
+            raise CommandError(sentence)
+        if not unchanged or templates.if_missing:  # then an unchanged item does not show that the names are right
+            self._warn(sentence if checkpoint.is_done else f"{sentence} --sample 0 reads all items.")
+
+    def _both_passes(self, files: CheckpointFiles, undo: UndoFile | None, *, needs_consent: bool) -> None:
+        checkpoint = self._checkpoint
+        failed, changed, scanned = checkpoint.count("failed"), checkpoint.count("changed"), checkpoint.scanned
+
+        def record(key: Item, outcome: ItemOutcome) -> None:
+            if outcome.verdict not in ("failed", "late"):
+                return
+            failures = checkpoint.count("failed") - failed
+            is_common = failures >= max(HOPELESS_FAILURES, HOPELESS_SHARE * (checkpoint.scanned - scanned))
+            if is_common and checkpoint.count("changed") == changed:
+                raise CommandError(f"{failures:,} items failed and none was changed; check the transform.", 1)
+            checkpoint.failed_bytes += files.add_failure(key, outcome.error)
+
+        def before_write(change: GuardedChange) -> None:
+            self._warn_of_new_overwrites(change, needs_consent=needs_consent)
+            if undo:
+                undo.add(change)
+
+        def save() -> None:
+            with scan.lock:
+                checkpoint.undo_bytes = undo.size if undo else 0
+                content = encode_checkpoint(checkpoint)
+            files.save(content)
+
+        def tick() -> None:
+            save()
+            self._report_status(scan, checkpoint)
+
+        hooks = WriteHooks(before_write, undo.withdraw) if undo else WriteHooks(before_write)
+        scan = TablePass(self._table.pages, self._schema, checkpoint, self._stop, record)
+        try:
+            if not checkpoint.counting:
+                scan.run(partial(self._convert, hooks), self._options.writers, tick)
+                checkpoint.start_counting()
+            scan.run(self._check, 0, tick)
+            self._target.verify()
+        except (CommandError, KeyboardInterrupt) as error:
+            self._list_failures(files)
+            is_unsafe = isinstance(error, UnsafeTransformError)
+            if not checkpoint.counts or (is_unsafe and not checkpoint.count("changed")):
+                files.finish()
+            else:
+                save()
+                resume = f"The same command resumes from {files.path}."
+                advice = "An edited transform needs --restart." if is_unsafe else resume
+                if isinstance(error, TableRecreatedError):
+                    advice = "The new table needs --restart."
+                self._warn(f"Stopped with {checkpoint.summary()}. {checkpoint.overwrite_summary()} {advice}")
+            raise
+        finally:
+            self._on_progress(NO_STATUS)
+
+    def _warn_of_new_overwrites(self, change: GuardedChange, *, needs_consent: bool) -> None:
+        """Warn of what the sample did not show, or stop if the user has to agree first."""
+        with self._overwrites_lock:
+            if not (warnings := self._overwrites.new_warnings(change)):
+                return
+            if needs_consent:
+                raise CommandError(f"{warnings[0]} The check before the first write did not show that.", 1)
+            self._overwrites.add(change)
+            for each in warnings:
+                self._warn(each)
+
+    def _plan(self, item: Item) -> ItemOutcome:
+        """Return the outcome that the item will have if its write, if any, succeeds."""
+        try:
+            change = self._planner.plan(item)
+        except (UnconvertibleError, LackingInputError) as error:
+            return outcome_of(error)
+        return ItemOutcome("changed", change.units, change=change) if change else ItemOutcome("unchanged")
+
+    def _convert(self, hooks: WriteHooks, item: Item) -> ItemOutcome | Write:
+        planned = self._plan(item)
+        return partial(self._table.write, planned.change, self._planner, hooks) if planned.change else planned
+
+    def _note_lacking(self, item: Item) -> None:
+        """Keep a line for each of the first items that lack an input, and one more to show that there are others."""
+        if self._templates and len(self._lacking) <= EXAMPLES_MAX and (names := self._templates.lacking_inputs(item)):
+            key = key_text(key_of(self._schema, item))[:300]
+            self._lacking.append(f"No {', '.join(map(repr, sorted(names)))} for a template in the item {key}.")
+
+    def _list_lacking(self) -> None:
+        for line in self._lacking[:EXAMPLES_MAX]:
+            self._warn(line)
+        if self._lacking[EXAMPLES_MAX:]:
+            self._warn("More items lack an attribute for a template.")
+
+    def _check(self, item: Item) -> ItemOutcome:
+        self._note_lacking(item)
+        try:
+            return ItemOutcome("remaining" if self._planner.needs_change(item) else "checked")
+        except LackingInputError:
+            return ItemOutcome("checked")
+        except UnconvertibleError as error:  # listing the first pass's failures again would double them
+            return outcome_of(error)._replace(verdict="remaining" if self._checkpoint.count("failed") else "late")
+
+    def _list_failures(self, files: CheckpointFiles) -> None:
+        if failed := self._checkpoint.count("failed", "late"):
+            for key, error in files.first_failures(EXAMPLES_MAX):
+                self._warn(failure_line(key, error))
+            self._warn(f"{files.failed_path} lists the failed items: {failed:,}.")
+
+    def _report_status(self, scan: TablePass, checkpoint: BackfillCheckpoint, phase: str = "") -> None:
+        total = self._described.get("ItemCount") or 0
+        with scan.lock:
+            scanned = checkpoint.scanned
+            text = f"{scanned:,} items: {phase or ('final pass' if checkpoint.counting else checkpoint.summary())}"
+        if (rate := self._table.writes.rate) < self._options.write_units:
+            text += f"; slowed to {rate:,.0f} units/s"
+        self._on_progress(ProgressEvent("status", text, scanned / total if total > scanned else None))
+
+    def _warn(self, text: str) -> None:
+        self._on_progress(ProgressEvent("warning", text))
+
+
+def failure_line(key: Item, error: str) -> str:
+    """Describe one failed item."""
+    return f"Failed: {key_text(key)[:300]}: {error}."

@@ -1,0 +1,184 @@
+"""Restores the values of an undo file that the application has not changed since.
+
+It reads each item, and writes under a condition as a backfill does. A restored value is left alone by the next run, so
+an interrupted undo needs no checkpoint.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from trizone.data_tools.backfill.changes import ChangePlanner, UnconvertibleError, key_text
+from trizone.data_tools.backfill.checkpoint import BackfillCheckpoint, BackfillSubject, ItemOutcome, SegmentCursor
+from trizone.data_tools.backfill.described_table import DescribedTable
+from trizone.data_tools.backfill.paced_table import PacedTable, outcome_of
+from trizone.data_tools.backfill.passes import BackfillStop, TablePass, Write
+from trizone.data_tools.backfill.run import EXAMPLES_MAX, BackfillOptions, failure_line
+from trizone.data_tools.backfill.undo_file import UndoFile, UndoIndex
+from trizone.data_tools.backfill.undo_records import ItemRestoration
+from trizone.dynamo.values import Item
+from trizone.errors import CommandError
+from trizone.toolkit.client.endpoint_client import EndpointClient
+from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
+from trizone.toolkit.terminal.text import counted
+
+
+class UndoOptions(NamedTuple):
+    """`whole_items` restores an item entirely or not at all. `is_moved` accepts the same table at another endpoint."""
+
+    path: Path
+    whole_items: bool = False
+    is_moved: bool = False
+    is_dry_run: bool = False
+
+
+@dataclass
+class UndoCounts:
+    """`values`, `kept` and `left` count attributes, as `ItemRestoration` names them. The others count items."""
+
+    values: int = 0
+    items: int = 0
+    partial: int = 0
+    kept: int = 0
+    left: int = 0
+    unchanged: int = 0
+    deleted: int = 0
+    failed: int = 0
+
+    def summary(self, restored: str = "restored") -> str:
+        """Return the counts, such as "3 values restored in 2 items; 1 item deleted since"."""
+        others = (
+            (self.partial, "item", f"{restored} only in part"),
+            (self.kept, "value", "changed since and kept"),
+            (self.left, "value", "left with those"),
+            (self.unchanged, "item", "already as before"),
+            (self.deleted, "item", "deleted since"),
+            (self.failed, "item", "failed"),
+        )
+        rest = "".join(f"; {counted(count, noun)} {words}" for count, noun, words in others if count)
+        return f"{counted(self.values, 'value')} {restored} in {counted(self.items, 'item')}{rest}"
+
+
+class BackfillUndo:
+    """The constructor describes the table; then call `run`, once. Both raise CommandError.
+
+    `client` must wait with `stop.sleep`, as for a `TableBackfill`.
+    """
+
+    def __init__(
+        self,
+        client: EndpointClient,
+        stop: BackfillStop,
+        limits: BackfillOptions,
+        options: UndoOptions,
+        on_progress: ProgressCallback,
+    ) -> None:
+        self._stop, self._writers, self._options, self._on_progress = stop, limits.writers, options, on_progress
+        self._target = DescribedTable(client, limits.table)
+        self._table = PacedTable(client, limits.table, limits.read_units, limits.write_units, stop.sleep)
+        self._counts, self._kept_items = UndoCounts(), 0
+        self._progress = BackfillCheckpoint(self._target.subject(""), [SegmentCursor()])
+        self._pass = TablePass(self._pages, self._target.schema, self._progress, stop, lambda *_: None)
+
+    def run(self) -> UndoCounts:
+        """Verify the whole file, and then restore its items."""
+        with closing(UndoFile(self._options.path, is_writable=False)) as file:
+            if not file.header:
+                raise CommandError(f"The undo file {file.path} is empty, or is cut within its first line.")
+            self._check_subject(file.header.subject)
+            self._index = UndoIndex(file)
+            with closing(self._index):
+                self._warn_of_risks(file, is_function=file.header.is_function)
+                try:
+                    self._pass.run(self._visit, self._writers, self._report_status)
+                    self._target.verify()
+                except (CommandError, KeyboardInterrupt):
+                    if self._counts.items and not self._options.is_dry_run:
+                        self._warn(f"Stopped with {self._counts.summary()}. The same command restores the rest.")
+                    raise
+                finally:
+                    self._on_progress(NO_STATUS)
+        return self._counts
+
+    def _check_subject(self, saved: BackfillSubject) -> None:
+        here = replace(self._progress.subject, transform=saved.transform)
+        is_same_table = replace(here, endpoint=saved.endpoint) == saved
+        if (difference := saved.difference(here)) and not (is_same_table and self._options.is_moved):
+            advice = f" If {here.endpoint} is its new address, pass --moved." if is_same_table else ""
+            raise CommandError(f"The undo file {self._options.path} is for {difference}.{advice}")
+
+    def _warn_of_risks(self, file: UndoFile, *, is_function: bool) -> None:
+        if file.has_cut_line:
+            self._warn(
+                f"The last line of {file.path} is cut, and is ignored. After a kill or a full disk, its change was "
+                "never sent. If the file is an incomplete copy, run the command again with the original."
+            )
+        if is_function and self._index.has_joint_changes and not self._options.whole_items:
+            self._warn(
+                "Warning: the function changed several attributes of an item, and each is restored on its own. "
+                "If they belong together, as a value and its version do, pass --whole-items."
+            )
+        for each in self._target.warnings:
+            self._warn(each)
+
+    def _pages(self, _segment: int, _segments: int, _after: Item | None, items_max: int) -> Iterator[dict[str, Any]]:
+        keys = self._index.keys()
+        while page := list(islice(keys, items_max)):
+            yield {"Items": page}
+
+    def _visit(self, key: Item) -> ItemOutcome | Write:
+        restoration = ItemRestoration(self._index.records_of(key), whole_item=self._options.whole_items)
+        return partial(self._restore, key, restoration) if restoration else ItemOutcome("unchanged")
+
+    def _restore(self, key: Item, restoration: ItemRestoration) -> ItemOutcome:
+        planner = ChangePlanner(self._target.schema, restoration, allow_removal=True)
+        try:
+            if (item := self._table.read(key)) is None:
+                outcome = ItemOutcome("deleted")
+            elif (change := planner.plan(item)) is None:
+                outcome = ItemOutcome("unchanged")
+            elif self._options.is_dry_run:
+                outcome = ItemOutcome("changed", change=change)
+            else:
+                outcome = self._table.write(change, planner)
+        except UnconvertibleError as error:
+            outcome = outcome_of(error)
+        with self._pass.lock:
+            self._count(key, outcome, restoration)
+        return outcome._replace(change=None)  # a page of keys must not grow into a page of whole items
+
+    def _count(self, key: Item, outcome: ItemOutcome, restoration: ItemRestoration) -> None:
+        counts = self._counts
+        if outcome.verdict == "deleted":
+            counts.deleted += 1
+        elif outcome.verdict == "failed":
+            counts.failed += 1
+            if counts.failed <= EXAMPLES_MAX:
+                self._warn(failure_line(key, outcome.error))
+        elif outcome.change or restoration.kept:
+            counts.values += len(outcome.change.names) if outcome.change else 0
+            counts.items += bool(outcome.change)
+            counts.partial += bool(outcome.change and restoration.kept)
+            counts.kept += len(restoration.kept)
+            counts.left += len(restoration.left)
+            self._kept_items += bool(restoration.kept)
+            if restoration.kept and self._kept_items <= EXAMPLES_MAX:
+                self._warn(f"Kept: {key_text(key)[:300]}: {', '.join(restoration.kept)[:300]} changed since.")
+        else:
+            counts.unchanged += 1
+
+    def _report_status(self) -> None:
+        with self._pass.lock:
+            done, text = self._progress.scanned, self._counts.summary()
+        self._on_progress(ProgressEvent("status", f"{done:,} items: {text}", done / max(1, self._index.items)))
+
+    def _warn(self, text: str) -> None:
+        self._on_progress(ProgressEvent("warning", text))

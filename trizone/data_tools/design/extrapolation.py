@@ -1,0 +1,81 @@
+"""Scales a read of a sample up to the item collections in production."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from math import prod
+from statistics import fmean
+from typing import Final, NamedTuple
+
+from trizone.data_tools.design.model import all_hold
+from trizone.data_tools.design.reads import AccessPlan, Reading, equalities, selected
+from trizone.data_tools.design.sample import Sample, SampleItem
+from trizone.data_tools.design.usage import Units
+from trizone.dynamo.capacity import read_units
+
+RANGE_SHARE: Final = 0.5
+
+
+class ScaledReading(NamedTuple):
+    """One run of a pattern in production."""
+
+    items_read: float
+    items_returned: float
+    units: Units
+
+
+def in_production(sample: Sample, plan: AccessPlan, reading: Reading) -> ScaledReading:
+    """The reading itself if the sample has all items."""
+    as_read = ScaledReading(reading.scanned, len(reading.items), reading.units)
+    if all(sample.weight(each) <= 1 for each in sample.design.entities.values() if each.table == plan.table.name):
+        return as_read
+    share, narrowing = (_narrowing(sample, plan, each) for each in (plan.ranged, plan.wanted.keys()))
+    read = size = returned = 0.0
+    for request in plan.requests:
+        items, keys = selected(sample, plan, request), [*equalities(request), *plan.fixed]
+        for item, weight in _weighted(sample, items, keys):
+            read += weight * share
+            size += weight * share * item.entries[plan.target].size
+        wanted = _weighted(sample, filter(plan.wants, items), [*keys, *equalities(plan.wanted)])
+        returned += narrowing * sum(weight for _, weight in wanted)
+    needed = min(1.0, plan.limit * len(plan.requests) / returned) if plan.limit and returned else 1.0
+    if read * needed <= reading.scanned + 1e-6 or not reading.scanned:
+        return as_read
+    returned = min(max(returned, min(1, len(reading.items))), plan.pattern.limit or read)
+    fetches = returned / max(1, len(reading.items)) if plan.is_global else read * needed / reading.scanned
+    units = {target: amount * fetches for target, amount in reading.units.items()}
+    units[plan.target] = max(reading.units[plan.target], read_units(round(size * needed), plan.pattern.consistent))
+    return ScaledReading(read * needed, returned, units)
+
+
+def _narrowing(sample: Sample, plan: AccessPlan, names: Iterable[str]) -> float:
+    """Corrects the share that ranges of these attributes cover: of a collection with one sample item, it is all."""
+    ranges = {name: plan.wanted[name] for name in names if plan.wanted[name].operator != "="}
+    fixed = {name: each for name, each in plan.wanted.items() if each.operator == "="}
+    items = [each.values for entity in plan.pattern.entities for each in sample.items[entity.name]]
+    inside = [all_hold(ranges, each) for each in items if all_hold(fixed, each)] if ranges else []
+    if not any(inside):
+        return 1.0
+    share = RANGE_SHARE if ranges.pop(plan.pattern.range, None) else 1.0
+    return share * fmean(all_hold(ranges, each) for each in items) / fmean(inside)
+
+
+def _weighted(sample: Sample, items: Iterable[SampleItem], fixed: list[str]) -> list[tuple[SampleItem, float]]:
+    """Items that agree in the `fixed` attributes, each with the number that it stands for."""
+    weights: dict[str, float] = {}
+    pairs = []
+    for item in items:
+        if item.entity.name not in weights:
+            weights[item.entity.name] = _weight(sample, item, item.entity.roots(*fixed) & item.values.keys())
+        pairs.append((item, weights[item.entity.name]))
+    return pairs
+
+
+def _weight(sample: Sample, item: SampleItem, fixed: set[str]) -> float:
+    entity = item.entity
+    if not fixed or sample.weight(entity) <= 1:
+        return sample.weight(entity)
+    if not fixed <= item.shares.keys():  # nothing says how many keys there are, so more items mean more keys
+        return 1.0
+    alike = sum(all(each.values.get(name) == item.values[name] for name in fixed) for each in sample.items[entity.name])
+    return max(1.0, entity.count * prod(item.shares[name] for name in fixed) / alike)

@@ -1,0 +1,98 @@
+"""Reads a whole design file, and finds the line of a mistake."""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from decimal import Decimal
+from typing import Annotated, Any, Final
+
+import msgspec
+from msgspec import Meta
+
+from trizone.cluster.runtime.text_files import TextError, decode_text, parse_toml
+from trizone.data_tools.design.costs import Prices
+from trizone.data_tools.design.file.entities import entity_of
+from trizone.data_tools.design.file.patterns import pattern_of
+from trizone.data_tools.design.file.sections import section
+from trizone.data_tools.design.file.tables import table_of
+from trizone.data_tools.design.model import Design, DesignError, KeyPath
+from trizone.data_tools.design.prediction import Prediction
+from trizone.data_tools.design.sample import ENTITY_ITEMS_MAX, Sample
+
+FILE_BYTES_MAX: Final = 4 << 20
+_MARK: Final = re.compile(r"__line([0-9]+)__")
+
+
+class _DesignFile(msgspec.Struct):
+    tables: Annotated[dict[str, Any], Meta(max_length=100)] = {}
+    entities: Annotated[dict[str, Any], Meta(max_length=200)] = {}
+    patterns: Annotated[dict[str, Any], Meta(max_length=500)] = {}
+    prices: dict[str, Any] = {}
+    utilization: Annotated[float, Meta(gt=0, le=1)] = 1.0
+
+
+def design_of(document: dict[str, Any]) -> Design:
+    """The design in a parsed file. Raises DesignError."""
+    given = section(document, _DesignFile, ())
+    if not given.tables:
+        raise DesignError("A design needs a table, such as [tables.orders] with a partition_key.")
+    names = list(given.tables)
+    entities = {name: entity_of(name, raw, names, ENTITY_ITEMS_MAX) for name, raw in given.entities.items()}
+    tables = {
+        name: table_of(name, raw, [each for each in entities.values() if each.table == name])
+        for name, raw in given.tables.items()
+    }
+    patterns = tuple(pattern_of(name, raw, tables, entities) for name, raw in given.patterns.items())
+    return Design(tables, entities, patterns, prices_of(given.prices), given.utilization)
+
+
+def prices_of(raw: dict[str, Any]) -> Prices:
+    """The table [prices]. Changed prices lose AWS's date. Raises DesignError."""
+    prices = section(raw, Prices, ("prices",))
+    return msgspec.structs.replace(prices, date=f"{prices.date}, changed") if raw and "date" not in raw else prices
+
+
+def prediction_of(content: bytes) -> Prediction:
+    """All that follows from a file. Raises DesignError, whose sentence begins with the line."""
+    with located(content):
+        return Prediction(Sample(design_of(document_of(content))))
+
+
+def document_of(content: bytes) -> dict[str, Any]:
+    """The parsed file. Raises DesignError."""
+    if len(content) > FILE_BYTES_MAX:
+        raise DesignError(f"A design file may have {FILE_BYTES_MAX >> 20} MB; keep fewer sample items.")
+    try:
+        return parse_toml(content, Decimal)
+    except TextError as error:
+        raise DesignError(f"This is not valid TOML: {error}.") from None
+
+
+@contextmanager
+def located(content: bytes) -> Iterator[None]:
+    """Begin the sentence of a DesignError with the line of its key in this file."""
+    try:
+        yield
+    except DesignError as error:
+        for length in range(len(error.path), 0, -1):
+            if line := _line_of(decode_text(content), error.path[:length]):
+                raise DesignError(f"Line {line}: {error}") from None
+        raise
+
+
+def _line_of(text: str, path: KeyPath) -> int:
+    """tomllib keeps no positions, so each key of that name gets its line's number as a suffix. 0: not found."""
+    key = re.compile(re.escape(str(path[-1])) + r"""(?=["']?[ \t]*[=.\]])""")
+    lines = (key.sub(rf"\g<0>__line{number}__", line) for number, line in enumerate(text.split("\n"), 1))
+    with suppress(ValueError, RecursionError):
+        return min(_marks(tomllib.loads("\n".join(lines)), path), default=0)
+    return 0
+
+
+def _marks(table: object, path: KeyPath) -> Iterator[int]:
+    for key, value in table.items() if isinstance(table, dict) else ():
+        if _MARK.sub("", key) == path[0]:
+            yield from _marks(value, path[1:]) if path[1:] else map(int, _MARK.findall(key))

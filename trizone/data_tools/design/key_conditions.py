@@ -1,0 +1,156 @@
+"""Finds the key conditions that a table or index offers for what a caller knows."""
+
+from __future__ import annotations
+
+from itertools import product, takewhile
+from math import prod
+from typing import Final, NamedTuple
+
+from trizone.data_tools.design.distributions import Choices, ComputedShard, Field, RandomShard, ValueTemplate
+from trizone.data_tools.design.model import Comparison, Comparisons, Entity, equal_to
+from trizone.dynamo.table import KeySchema
+from trizone.dynamo.values import AttributeValue, Item
+
+SHARDS_MAX: Final = 1_000
+_LAST: Final = "\U0010ffff"
+"""Sorts after every other character."""
+
+
+class KeyConditions(NamedTuple):
+    """One condition for each request: several if the key is sharded."""
+
+    requests: list[Comparisons]
+    used: set[str]
+    """The attributes whose comparisons need no filter."""
+    order: set[str]
+    """The attributes by which a request's items are sorted."""
+
+
+class _Piece(NamedTuple):
+    """A piece of a key's value. `value` is None if the caller does not know it."""
+
+    field: Field
+    value: AttributeValue | None
+    is_text: bool = False
+    """It stands inside a string."""
+
+
+def key_conditions(entities: tuple[Entity, ...], keys: KeySchema, wanted: Comparisons) -> KeyConditions | None:
+    """None unless the caller can name the partition key, and it is the same for all entities."""
+    found = [_Resolver(entity, wanted).conditions(keys) for entity in entities]
+    if (first := found[0]) is None or None in found:
+        return None
+    all_ = [each for each in found if each is not None]
+    if all(each.requests == first.requests for each in all_):
+        return first._replace(order=set.intersection(*(each.order for each in all_)))
+    if all(not each.order for each in all_):  # each entity has whole keys of its own
+        requests = [request for each in all_ for request in each.requests]
+        distinct = [each for place, each in enumerate(requests) if each not in requests[:place]]
+        return KeyConditions(distinct, set.intersection(*(each.used for each in all_)), set())
+    partitions = [[{name: request[name] for name in keys.hash} for request in each.requests] for each in all_]
+    if any(each != partitions[0] for each in partitions):
+        return None
+    sort = keys.range[0]
+    prefix = _common_prefix([_prefix(each.requests[0].get(sort)) for each in all_])
+    shared = {sort: Comparison("begins_with", ({"S": prefix},))} if prefix else {}
+    used = set(keys.hash).union(*(entity.roots(*keys.hash) for entity in entities))
+    return KeyConditions([each | shared for each in partitions[0]], first.used & used, {sort})
+
+
+def _prefix(comparison: Comparison | None) -> str:
+    """How all values begin that meet it."""
+    if comparison is None or comparison.operator not in ("=", "begins_with", "between"):
+        return ""
+    return _common_prefix([value.get("S", "") for value in comparison.values])
+
+
+def _common_prefix(texts: list[str]) -> str:
+    pairs = zip(min(texts), max(texts), strict=False)
+    return "".join(first for first, _ in takewhile(lambda pair: pair[0] == pair[1], pairs))
+
+
+class _Resolver:
+    def __init__(self, entity: Entity, wanted: Comparisons) -> None:
+        self._entity = entity
+        self._wanted = wanted
+        self._known: Item = {name: each.values[0] for name, each in wanted.items() if each.operator == "="}
+
+    def conditions(self, keys: KeySchema) -> KeyConditions | None:
+        unknown = {piece.field.name for name in keys.hash for piece in self._pieces(name) if piece.value is None}
+        shards = {name: self._shards(name) for name in sorted(unknown)}
+        if not 0 < prod(shards.values()) <= SHARDS_MAX:
+            return None
+        found = []
+        for numbers in product(*map(range, shards.values())):
+            self._known |= {name: {"N": str(number)} for name, number in zip(shards, numbers, strict=True)}
+            found.append(self._request(keys))
+        return found[0]._replace(requests=[each.requests[0] for each in found], used=found[0].used - unknown)
+
+    def _shards(self, name: str) -> int:
+        distribution = self._entity.distribution(name)
+        return distribution.shards if isinstance(distribution, RandomShard | ComputedShard) else 0
+
+    def _request(self, keys: KeySchema) -> KeyConditions:
+        request: Comparisons = {}
+        used: set[str] = set()
+        for name in keys.attributes:
+            pieces = self._pieces(name)
+            known = list(takewhile(lambda piece: piece.value is not None, pieces))
+            used |= {piece.field.name for piece in known}
+            if len(known) == len(pieces):
+                request[name] = equal_to(_joined(known))
+                continue
+            following = pieces[len(known)]
+            order = {name, following.field.name} if self._keeps_order(following) else {name}
+            comparison = self._wanted.get(following.field.name) if self._keeps_order(following) else None
+            if not following.is_text:
+                used |= order if comparison else set()
+            else:
+                comparison = _inside(_joined(known)["S"], following.field, comparison)
+            return KeyConditions([request | ({name: comparison} if comparison else {})], used, order)
+        return KeyConditions([request], used, set())
+
+    def _keeps_order(self, piece: _Piece) -> bool:
+        """In a string, 10 sorts before 9 unless both are padded. Seconds since the epoch have ten digits."""
+        name, entity = piece.field.name, self._entity
+        return not piece.is_text or bool(piece.field.width) or entity.kind(name) == "S" or entity.is_timed(name)
+
+    def _pieces(self, name: str, width: int = 0, *, is_text: bool = False) -> list[_Piece]:
+        value = self._known.get(name)
+        if name not in self._wanted and value is None and not any(name in item for item in self._entity.items):
+            match distribution := self._entity.distribution(name):
+                case Choices(values=(constant,)):
+                    value = constant
+                case ValueTemplate() if not width:
+                    return self._expanded(distribution, is_text or not distribution.is_copy)
+                case ValueTemplate() | ComputedShard():
+                    inputs = {each: self._pieces(each) for each in distribution.inputs}
+                    if all(piece.value is not None for pieces in inputs.values() for piece in pieces):
+                        value = distribution.of({each: _joined(pieces) for each, pieces in inputs.items()})
+        return [_Piece(Field(name, width), value, is_text)]
+
+    def _expanded(self, template: ValueTemplate, is_text: bool) -> list[_Piece]:
+        pieces = []
+        for part in template.parts:
+            if isinstance(part, str):
+                pieces.append(_Piece(Field(""), {"S": part}, is_text=True))
+            else:
+                pieces += self._pieces(part.name, part.width, is_text=is_text)
+        return pieces
+
+
+def _joined(pieces: list[_Piece]) -> AttributeValue:
+    """The value of pieces that are all known."""
+    if pieces and not pieces[0].is_text:
+        return pieces[0].value or {}
+    return {"S": "".join(piece.field.text(piece.value or {}) for piece in pieces)}
+
+
+def _inside(prefix: str, field: Field, comparison: Comparison | None) -> Comparison | None:
+    """A condition on a string that holds for at least the items whose field after `prefix` meets the comparison."""
+    texts = [prefix + field.text(value) for value in comparison.values] if comparison else [prefix]
+    if comparison is None or comparison.operator == "begins_with":
+        return Comparison("begins_with", ({"S": texts[0]},)) if texts[0] else None
+    low = texts[0] if comparison.operator in ("between", ">", ">=") else prefix
+    high = (texts[-1] if comparison.operator in ("between", "<", "<=") else prefix) + _LAST
+    return Comparison("between", ({"S": low}, {"S": high})) if low else Comparison("<=", ({"S": high},))

@@ -1,0 +1,193 @@
+"""A validated design: tables, the entities in them, and access patterns."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Literal, TypeAlias
+
+import msgspec
+
+from trizone.data_tools.design.costs import Prices
+from trizone.data_tools.design.distributions import (
+    Choices,
+    ComputedShard,
+    CreationTime,
+    Distribution,
+    Draw,
+    Numbered,
+    ValueTemplate,
+)
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import AttributeValue, Item, compare, equal
+
+Operator: TypeAlias = Literal["=", "<", "<=", ">", ">=", "between", "begins_with"]
+Action: TypeAlias = Literal["read", "put", "update", "delete"]
+KeyPath: TypeAlias = tuple[str | int, ...]
+
+
+class DesignError(ValueError):
+    """A mistake in a design, as a sentence. `path` leads to its key in the file."""
+
+    def __init__(self, sentence: str, path: KeyPath = ()) -> None:
+        super().__init__(sentence)
+        self.path = path
+
+
+class Comparison(msgspec.Struct, frozen=True):
+    """A condition on one attribute."""
+
+    operator: Operator
+    values: tuple[AttributeValue, ...]
+
+    def holds(self, value: AttributeValue | None) -> bool:
+        """Whether the attribute's value, None if it is missing, meets it."""
+        first = self.values[0]
+        if value is None or self.operator == "=":
+            return value is not None and equal(value, first)
+        if self.operator == "begins_with":
+            return "S" in value and value["S"].startswith(first["S"])
+        if (order := compare(value, first)) is None:
+            return False
+        if self.operator == "between":
+            return order >= 0 and (compare(value, self.values[1]) or 0) <= 0
+        return {"<": order < 0, "<=": order <= 0, ">": order > 0, ">=": order >= 0}[self.operator]
+
+
+Comparisons: TypeAlias = dict[str, Comparison]
+
+
+def equal_to(value: AttributeValue) -> Comparison:
+    """The comparison with `=`."""
+    return Comparison("=", (value,))
+
+
+def all_hold(comparisons: Comparisons, values: Item) -> bool:
+    """Whether the values meet every comparison."""
+    return all(comparison.holds(values.get(name)) for name, comparison in comparisons.items())
+
+
+class AttributeRule(msgspec.Struct, frozen=True):
+    """It exists only `when` these hold. One that is not `stored` only appears inside others."""
+
+    distribution: Distribution
+    when: Comparisons = {}
+    stored: bool = True
+
+    @property
+    def inputs(self) -> list[str]:
+        """The attributes that its value follows from."""
+        return self.distribution.inputs if isinstance(self.distribution, ValueTemplate | ComputedShard) else []
+
+
+class Entity(msgspec.Struct, frozen=True):
+    """A kind of item. Each of its `attributes` comes after those that it depends on. `count` is for production."""
+
+    name: str
+    table: str
+    count: int
+    attributes: dict[str, AttributeRule] = {}
+    items: tuple[Item, ...] = ()
+    """The first items of the sample. What they lack is generated, and the others copy what is not."""
+    identity: tuple[str, ...] = ()
+    """No two items agree in all of these."""
+
+    @property
+    def names(self) -> set[str]:
+        """Of all attributes that an item may have."""
+        return {*self.attributes, *(name for item in self.items for name in item)}
+
+    def distribution(self, name: str) -> Distribution | None:
+        """None for an attribute that only the given items have."""
+        return attribute.distribution if (attribute := self.attributes.get(name)) else None
+
+    def kind(self, name: str) -> str | None:
+        """The attribute's type, such as "S", in the first item that has it."""
+        if value := next((item[name] for item in self.items if name in item), None):
+            return next(iter(value))
+        match distribution := self.distribution(name):
+            case None:
+                return None
+            case ValueTemplate():
+                return self.kind(distribution.inputs[0]) if distribution.is_copy else "S"
+            case ComputedShard():
+                return "N"
+        return next(iter(distribution.draw(Draw(1, 0.0, 1, 1, None))[0]))
+
+    def roots(self, *names: str) -> set[str]:
+        """The attributes that these are made of and that depend on no others. Constants are left out."""
+        found: set[str] = set()
+        for name in names:
+            match distribution := self.distribution(name):
+                case ValueTemplate():
+                    found |= self.roots(*distribution.inputs)
+                case Choices(values=(_,)):
+                    pass
+                case _:
+                    found.add(name)
+        return found
+
+    def is_unique(self, *names: str) -> bool:
+        """Whether no two items agree in all of these attributes."""
+        if self.identity and self.roots(*self.identity) <= self.roots(*names):
+            return True
+        return any(isinstance(each, Numbered) and not each.distinct for each in self._root_distributions(names))
+
+    def is_timed(self, *names: str) -> bool:
+        """Whether one of these attributes changes as time passes."""
+        return any(isinstance(each, CreationTime) for each in self._root_distributions(names))
+
+    def depends_on(self, name: str, changed: str) -> bool:
+        """Whether a change of one attribute may change another."""
+        inputs = self.attributes[name].inputs if name in self.attributes else ()
+        return name == changed or any(self.depends_on(each, changed) for each in inputs)
+
+    def implies(self, present: Iterable[str], name: str, comparison: Comparison) -> bool:
+        """Whether an item that has the `present` attributes meets a comparison, because one exists only then."""
+        rules = (rule for each in present if (rule := self.attributes.get(each)))
+        return any(rule.when.get(name) == comparison or self.implies(rule.inputs, name, comparison) for rule in rules)
+
+    def _root_distributions(self, names: tuple[str, ...]) -> list[Distribution | None]:
+        return [self.distribution(root) for root in self.roots(*names)]
+
+
+class AccessPattern(msgspec.Struct, frozen=True):
+    """Something that the application does. docs/using/design-file.md describes the members."""
+
+    name: str
+    action: Action
+    entities: tuple[Entity, ...]
+    per_second: float = 1.0
+    given: tuple[str, ...] = ()
+    range: str = ""
+    where: Comparisons = {}
+    order_by: str = ""
+    descending: bool = False
+    limit: int = 0
+    attributes: tuple[str, ...] = ()
+    consistent: bool = False
+    transaction: bool = False
+    index: str | None = None
+    scan: bool = False
+    expect: int | None = None
+    changes: dict[str, AttributeValue | None] = {}
+    """None stands for any other value."""
+    append: str = ""
+
+    @property
+    def table(self) -> str:
+        """The table of all its entities."""
+        return self.entities[0].table
+
+
+class Design(msgspec.Struct, frozen=True):
+    """`utilization` is the average load as a share of the patterns' rates."""
+
+    tables: dict[str, Table]
+    entities: dict[str, Entity]
+    patterns: tuple[AccessPattern, ...]
+    prices: Prices = Prices()
+    utilization: float = 1.0
+
+    def writes_of(self, entity: Entity, action: Action) -> list[AccessPattern]:
+        """Return the patterns that put, update or delete the entity's items."""
+        return [each for each in self.patterns if each.action == action and each.entities[0] is entity]

@@ -1,0 +1,126 @@
+"""Copies the items of one table, page by page. A page is written while the next is read, and then checkpointed."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any
+
+import orjson
+
+from trizone.data_tools.loading.copy_checkpoint import ItemCounts, TableProgress
+from trizone.data_tools.loading.copy_destination import CopyDestination
+from trizone.data_tools.loading.loading import CONNECTIONS, BatchedWrite, batches_of
+from trizone.dynamo.definition.spec import TableSpec
+from trizone.dynamo.errors import ApiError, suppress_api_errors
+from trizone.dynamo.expiry import expires_at, is_expired, needle_of
+from trizone.dynamo.keys import validate_index_keys
+from trizone.dynamo.values import canonical_item
+from trizone.errors import CommandError
+from trizone.router.jobs.bulk_writes import BulkWrite, put_of
+from trizone.toolkit.client.router_client import client_error
+from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
+
+
+class ItemCopy:
+    """Writes to the destination, which has the schema `actual` so far. With `keeps_items`, it replaces no item."""
+
+    def __init__(
+        self,
+        destination: CopyDestination,
+        actual: TableSpec,
+        progress: TableProgress,
+        on_progress: ProgressCallback,
+        *,
+        keeps_items: bool,
+    ) -> None:
+        self._destination, self._progress, self._on_progress = destination, progress, on_progress
+        self._client, self._name, self._keeps_items = destination.client, destination.name, keeps_items
+        final = destination.schema if progress.created else actual
+        self._table, self._final_table, self._ttl_attribute = actual.table, final.table, final.ttl_attribute
+
+    def run(self, pages: Iterator[dict[str, Any]], on_page: Callable[[], None]) -> None:
+        """Write the pages, and call `on_page` after each is in the progress. A failure closes the client."""
+        page = next(pages, None)
+        with ThreadPoolExecutor(CONNECTIONS) as pool:
+            try:
+                while page is not None:
+                    self._destination.check_identity(self._progress.destination_id)
+                    sent, counts = self._send(page["Items"], pool)
+                    try:
+                        following = next(pages, None)
+                    except CommandError:
+                        self._finish(page, sent, counts, on_page)
+                        raise
+                    self._finish(page, sent, counts, on_page)
+                    page = following
+            except BaseException:
+                self._client.close()
+                raise
+
+    def _send(self, items: list[Any], pool: ThreadPoolExecutor) -> tuple[list[Future[bool | None]], ItemCounts]:
+        """Start the writes of a page. A result is true for an item that was there already."""
+        counts, puts, now = ItemCounts(), list[BulkWrite](), int(time.time())
+        needle = needle_of(self._ttl_attribute)
+        for item in items:
+            try:
+                puts.append(put := put_of(self._table, item))
+            except ApiError as error:
+                if self._is_present(item):  # an earlier copy wrote it before the index was added
+                    counts.copied += 1
+                else:
+                    counts.refused += 1
+                    self._report_refused(item, error)
+                continue
+            counts.expired += is_expired(expires_at(put.item, self._ttl_attribute, needle) or 0, now)
+            try:
+                validate_index_keys(self._final_table, item)
+            except ApiError:
+                counts.unindexed += 1
+        counts.copied += len(puts)
+        if self._keeps_items:
+            return [pool.submit(self._put_unless_present, put) for put in puts], counts
+        batches = batches_of(BatchedWrite(self._name, put) for put in puts)
+        return [pool.submit(self._client.write_all, batch) for batch in batches], counts
+
+    def _is_present(self, item: Any) -> bool:
+        """Return whether the destination has exactly this item."""
+        with suppress_api_errors("ValidationException", "SerializationException"):
+            wanted = canonical_item(item)
+            key = {name: wanted[name] for name in self._table.keys.attributes if name in wanted}
+            found = self._client.call("GetItem", TableName=self._name, Key=key, ConsistentRead=True).get("Item")
+            return found is not None and canonical_item(found) == wanted
+        return False
+
+    def _put_unless_present(self, put: BulkWrite) -> bool | None:
+        try:
+            self._client.call(
+                "PutItem",
+                TableName=self._name,
+                Item=orjson.Fragment(put.item),
+                ConditionExpression="attribute_not_exists(#key)",
+                ExpressionAttributeNames={"#key": self._table.keys.hash[0]},
+            )
+        except ApiError as error:
+            if error.type != "ConditionalCheckFailedException":
+                raise
+            return True
+        return False
+
+    def _finish(
+        self, page: dict[str, Any], sent: list[Future[bool | None]], counts: ItemCounts, on_page: Callable[[], None]
+    ) -> None:
+        counts.kept = sum(bool(future.result()) for future in sent)
+        counts.copied -= counts.kept
+        self._progress.counts.add(counts)
+        self._progress.after = page.get("LastEvaluatedKey") or None
+        if self._progress.after is None:
+            self._destination.check_identity(self._progress.destination_id)
+            self._progress.stage = "schema"
+        on_page()
+
+    def _report_refused(self, item: Any, error: ApiError) -> None:
+        key = {name: item.get(name) for name in self._table.keys.attributes} if isinstance(item, dict) else item
+        text = f"{self._name} cannot take the item {orjson.dumps(key).decode()[:500]}: {client_error(error)}"
+        self._on_progress(ProgressEvent("warning", text))

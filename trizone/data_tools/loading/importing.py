@@ -1,0 +1,238 @@
+"""Imports the rows of a file, folder or archive into tables."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import chain, islice, pairwise
+from pathlib import Path
+from typing import Final
+
+from trizone.cluster.runtime.text_files import closest, suggestion
+from trizone.data_tools.loading.archives import unpacked
+from trizone.data_tools.loading.loading import ROUND_WRITES, BatchedWrite, SingleWrite, write_items
+from trizone.data_tools.loading.options import ImportedTable, ImportOptions, ImportReporter, ImportResult
+from trizone.data_tools.loading.reading import content_of, file_rows
+from trizone.data_tools.loading.schema import check_same_table, create_table, table_id, warn_of_omitted
+from trizone.data_tools.loading.sources import FORCED, Source, find_source, natural_order
+from trizone.data_tools.loading.survey import FileSurvey
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.values import canonical_value
+from trizone.errors import CommandError
+from trizone.formats.reader import missing_library
+from trizone.formats.rows import FileRow, Findings, Format
+from trizone.formats.sheets.columns import columns_for
+from trizone.router.jobs.bulk_writes import put_of
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
+from trizone.toolkit.terminal.text import counted
+
+MESSAGE_LENGTH_MAX: Final = 1_000
+
+
+def import_path(
+    client: RouterClient, path: Path, options: ImportOptions, on_progress: ProgressCallback
+) -> ImportResult:
+    """Import the good rows of a file, folder or archive, and report the others. Raises CommandError and ApiError."""
+    if options.sort_key and (not options.key or options.key[0] == options.sort_key[0]):
+        raise CommandError("--sort-key needs --key, with another attribute.")
+    reporter = ImportReporter(on_progress)
+    try:
+        with unpacked(path, reporter.warn) as content:
+            reporter.archive = (str(content), str(path))
+            source = find_source(content, options.name, FORCED.get(options.format or ""), options.schema, reporter)
+            for kind in {kind for _, kind in source.files}:
+                if advice := missing_library(kind):
+                    raise CommandError(f"{advice}.")
+            return _Import(client, source, options).run()
+    except OSError as error:
+        raise CommandError(f"{error.filename or path} cannot be read: {error.strerror or error}.") from None
+    except CommandError as error:
+        error.args = (reporter.with_archive_path(str(error)),)
+        raise
+    finally:
+        on_progress(NO_STATUS)
+
+
+class _Import:
+    """Reads the files once more after the survey, and writes their rows."""
+
+    def __init__(self, client: RouterClient, source: Source, options: ImportOptions) -> None:
+        self._client, self._source, self._options, self._reporter = client, source, options, source.reporter
+        self._survey = FileSurvey(client, source, options)
+        self._routes = self._survey.targets()
+        self._targets = {each.name: each for each in self._routes.values() if each}
+        self._tables = {name: each.schema.table for name, each in self._targets.items()}
+        self._ids = {name: table_id(client, name) for name, each in self._targets.items() if each.exists}
+        self._counts = {
+            name: ImportedTable(name, len(source.files if source.counts else each.found.files), not each.exists)
+            for name, each in self._targets.items()
+        }
+        self._changed = set(self._targets) if source.incremental else set()
+        """Tables in which a later row is meant to replace an earlier one."""
+        self._cursors: dict[str, tuple[Path, str]] = {}
+        self._times: dict[str, str] = {}
+        self._has_bad_rows = False
+        self._done, self._total = 0, max(1, sum(path.stat().st_size for path, _ in source.files))
+
+    def run(self) -> ImportResult:
+        self._check_columns()
+        writes = self._writes()
+        first = list(islice(writes, 1))
+        if not first and self._has_bad_rows:
+            raise CommandError("No row can be imported, so nothing was changed.", code=1)
+        for target in self._targets.values():
+            if not target.exists:
+                create_table(self._client, target.name, target.schema)
+                self._ids[target.name] = table_id(self._client, target.name)
+                warn_of_omitted(target.name, target.schema, self._reporter.on_progress)
+        checked = self._to_same_tables(chain(first, writes))
+        write_items(self._client, list(self._targets), checked, self._reporter.on_progress)
+        for (path, _), (later, _) in pairwise(self._source.files if self._changed and not self._source.counts else ()):
+            if natural_order(path) > natural_order(later):
+                self._reporter.warn(f"{path}: it is applied before {later.name}; to change that, add leading zeros")
+                break
+        for path, member in self._cursors.values():
+            if member:
+                self._reporter.warn(
+                    f"{path}: the response has a {member}, so it is incomplete: later pages are missing"
+                )
+        for name, counts in self._counts.items():
+            check_same_table(self._client, name, self._ids[name])
+            items = self._client.call("DescribeTable", TableName=name)["Table"]["ItemCount"]
+            if items < counts.rows and name not in self._changed and not self._targets[name].schema.ttl_attribute:
+                which = f" {name}" if len(self._counts) > 1 else ""
+                self._reporter.warn(
+                    f"The table{which} has {counted(items, 'item')}: of the rows with the same key, it keeps the last."
+                )
+        return ImportResult(list(self._counts.values()), self._reporter.complete)
+
+    def _to_same_tables(self, writes: Iterator[BatchedWrite | SingleWrite]) -> Iterator[BatchedWrite | SingleWrite]:
+        """Yield the writes. A request has only its table's name, so the id is checked once in each round."""
+        checked: set[str] = set()
+        for count, write in enumerate(writes):
+            if count % ROUND_WRITES == 0:
+                checked.clear()
+            if (name := write.table if isinstance(write, BatchedWrite) else write.body["TableName"]) not in checked:
+                check_same_table(self._client, name, self._ids[name])
+                checked.add(name)
+            yield write
+
+    def _check_columns(self) -> None:
+        """Raise CommandError if no row has a column that an option names: a misspelled --number would go unnoticed."""
+        options, has_items = self._options, False
+        given = {"--json": options.json, "--boolean": options.boolean, "--number": options.number}
+        unseen = {name: option for option, names in given.items() for name in names}
+        named = set(unseen)
+        for path, kind in self._source.files if unseen else ():
+            for row in self._rows(path, kind, Findings(), literally=True):
+                if isinstance(row.item, dict):
+                    has_items = True
+                    unseen = {name: each for name, each in unseen.items() if not columns_for(name, row.item, named)}
+                    if not unseen:
+                        return
+        if has_items:
+            known = {name.lower(): name for each in self._targets.values() for name in each.found.types}
+            hint = suggestion(known.get(closest(name := min(unseen), known) or ""))
+            raise CommandError(f"No row has a value for {name!r}; give {unseen[name]} once for each column.{hint}")
+
+    def _rows(self, path: Path, kind: Format, findings: Findings, *, literally: bool = False) -> Iterator[FileRow]:
+        """Yield the rows of a file, and report the progress. `literally` ignores the options' column types."""
+        home, options = self._routes.get(self._survey.homes.get(path, "")), self._options
+        table = self._tables[home.name] if home and (path in self._survey.homes or self._source.counts) else None
+        keys, types = (table.keys.attributes, table.attribute_types) if table else (self._survey.keys, {})
+        if literally:
+            options = replace(options, number=(), boolean=(), json=())
+        with path.open("rb") as file:
+            for count, row in enumerate(file_rows(file, kind, options, findings, keys, types)):
+                if count % ROUND_WRITES == 0 and not literally:
+                    written = sum(each.rows for each in self._counts.values())
+                    fraction = (self._done + file.tell()) / self._total
+                    self._reporter.on_progress(ProgressEvent("status", f"{written:,} items", fraction))
+                yield row
+
+    def _writes(self) -> Iterator[BatchedWrite | SingleWrite]:
+        for path, kind in self._source.files:
+            findings, count, home = Findings(), 0, self._survey.homes.get(path, "")
+            for count, row in enumerate(self._rows(path, kind, findings), 1):
+                if count == 1 and (row.error or kind == "CSV") and (cause := content_of(path).cause):
+                    if row.error:
+                        self._skip(path, FileRow(1, error=f"The file is {cause}"), self._name_for(home))
+                        break
+                    findings.note("content", 0, f"The file looks like {cause}")
+                route = row.table or home
+                may_be_any_table = row.error and not row.table and kind == "DYNAMODB_JSON"
+                if (self._routes.get(route, True) or may_be_any_table) and (write := self._write(path, row, route)):
+                    if row.time:
+                        self._check_time(row, route, findings)
+                    yield write
+            self._done += path.stat().st_size
+            self._report(path, count, findings, home)
+
+    def _check_time(self, row: FileRow, route: str, findings: Findings) -> None:
+        if row.time < self._times.get(route, ""):
+            advice = "so an item may keep an outdated state; sort the records by ApproximateCreationDateTime"
+            findings.note("time", row.line, f"The record is older than the one before it, {advice}")
+        self._times[route] = row.time
+
+    def _write(self, path: Path, row: FileRow, route: str) -> BatchedWrite | SingleWrite | None:
+        name = self._name_for(route)
+        if not name and not row.error:
+            row.error = f"The row is for {route or 'no table'}, unlike the file's first rows; import it by itself"
+        try:
+            put = None if row.error else put_of(self._tables[name], row.item)
+            if put and row.deleted and len(row.item) > len(self._tables[name].keys.attributes):
+                put, row.error = None, "The key to delete has attributes that are not part of the table's key"
+        except ApiError as error:
+            put, row.error = None, error.message + _advice(row.item, self._tables[name].keys.attributes)
+        if put is None:
+            self._skip(path, row, name)
+            return None
+        counts = self._counts[name]
+        counts.rows += 1
+        counts.deletes += row.deleted and not self._source.incremental
+        if row.deleted or row.request or row.replaces:
+            self._changed.add(name)
+        if row.request is None:
+            return BatchedWrite(name, put, row.deleted)
+
+        def refused(error: ApiError) -> None:
+            counts.rows, counts.deletes, row.error = counts.rows - 1, counts.deletes - row.deleted, error.message
+            self._skip(path, row, name)
+
+        return SingleWrite(row.request[0], row.request[1] | {"TableName": name}, refused)
+
+    def _name_for(self, route: str) -> str:
+        return target.name if (target := self._routes.get(route)) else ""
+
+    def _skip(self, path: Path, row: FileRow, name: str) -> None:
+        self._has_bad_rows = True
+        if name:
+            self._counts[name].bad_rows += 1
+        advice = " (name its --encoding, such as cp1252)" if row.not_utf8 else ""
+        self._reporter.warn_incomplete(f"{path}:{row.line}: {row.error[:MESSAGE_LENGTH_MAX]}{advice}")
+
+    def _report(self, path: Path, count: int, findings: Findings, home: str) -> None:
+        """Report the findings in a file of `count` rows. One last page completes the pages of all files."""
+        for line, text in findings.notes.values():
+            self._reporter.warn(f"{path}:{line}: {text}" if line else f"{path}: {text}")
+        for name in findings.definitions.keys() - self._survey.tables.keys() - {""}:
+            self._reporter.warn(f"{path}: the definition of {name} is ignored after so many items; put it first")
+        if findings.cursor is not None and self._cursors.get(home, (path, "first"))[1]:
+            self._cursors[home] = path, findings.cursor
+        if (expected := self._source.counts.get(path, count)) != count:
+            self._reporter.warn_incomplete(f"{path}: it has {counted(count, 'row')}, and its manifest says {expected}")
+        elif not count and not findings.definitions and path not in self._source.counts:
+            self._reporter.warn(f"{path}: the file is empty: it has no rows")
+
+
+def _advice(item: object, keys: tuple[str, ...]) -> str:
+    """Name the attribute that is not valid, or the one that is a key but for its case."""
+    for name, value in item.items() if isinstance(item, dict) else ():
+        try:
+            canonical_value(value)
+        except ApiError:
+            return f" (in {name[:200]!r})"
+    missing = {key.casefold() for key in keys if key not in item} if isinstance(item, dict) else set()
+    found = [name for name in item if name.casefold() in missing] if isinstance(item, dict) else []
+    return f"; it has {found[0]!r}, and names are case-sensitive" if found else ""

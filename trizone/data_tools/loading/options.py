@@ -1,0 +1,86 @@
+"""The options and the results of an import."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
+from trizone.toolkit.terminal.text import counted
+
+DIALECTS: Final = ("aws-console", "tagged-json", "lists")
+"""The values of --format that choose another reading of CSV or JSON."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ImportOptions:
+    """The options of `trizone table import`. A key is a name and a type, which may be empty."""
+
+    name: str | None = None
+    schema: Path | None = None
+    key: tuple[str, str] | None = None
+    sort_key: tuple[str, str] | None = None
+    append: bool = False
+    format: str | None = None
+    delimiter: str = ""
+    number: tuple[str, ...] = ()
+    boolean: tuple[str, ...] = ()
+    json: tuple[str, ...] = ()
+    thousands: str = ""
+    trim: bool = False
+    skip_totals: bool = False
+    sheet: str = ""
+    encoding: str = ""
+
+
+@dataclass
+class ImportedTable:
+    """`rows` were written, among them `deletes`, and `bad_rows` were skipped."""
+
+    name: str
+    files: int
+    created: bool
+    rows: int = 0
+    bad_rows: int = 0
+    deletes: int = 0
+
+    def summary(self) -> str:
+        """Return a sentence for the user."""
+        if not self.files:
+            return f"Created the table {self.name}." if self.created else f"The table {self.name} exists."
+        deletes = f", of which {self.deletes} deleted an item" if self.deletes else ""
+        skipped = f"; skipped {counted(self.bad_rows, 'bad row')}" if self.bad_rows else ""
+        rows, files = counted(self.rows, "row"), counted(self.files, "file")
+        return f"Imported {rows} from {files} into {self.name}{deletes}{skipped}."
+
+
+@dataclass(frozen=True)
+class ImportResult:
+    """`complete` is false if a table may differ from what the files mean. A warning has then said why."""
+
+    tables: list[ImportedTable]
+    complete: bool
+
+
+@dataclass
+class ImportReporter:
+    """Passes an import's warnings to `on_progress`, and remembers whether one made the import incomplete."""
+
+    on_progress: ProgressCallback
+    complete: bool = True
+    archive: tuple[str, str] = ("", "")
+    """The temporary folder into which an archive is unpacked, and the archive's path."""
+
+    def warn(self, text: str) -> None:
+        """Report a warning, which may quote a file."""
+        self.on_progress(ProgressEvent("warning", self.with_archive_path(text)))
+
+    def warn_incomplete(self, text: str) -> None:
+        """Report why a table may differ from what the files mean."""
+        self.warn(text)
+        self.complete = False
+
+    def with_archive_path(self, text: str) -> str:
+        """Return the text with the archive's path in place of the temporary folder, which the user does not know."""
+        return text.replace(*self.archive)

@@ -1,0 +1,284 @@
+"""Loads a seed: a folder whose files and subfolders are each imported as by `trizone table import`."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final, TypeAlias
+
+import msgspec
+
+from trizone.cluster.runtime.text_files import decode_text
+from trizone.cluster.system.files import sync_directory
+from trizone.data_tools.loading.archives import ARCHIVE
+from trizone.data_tools.loading.flags import parse_flags
+from trizone.data_tools.loading.importing import import_path
+from trizone.data_tools.loading.loading import HasItemsError, has_items
+from trizone.data_tools.loading.options import ImportedTable, ImportOptions
+from trizone.data_tools.loading.seed_files import BEGUN_FILE, DONE_FILE, SERVED_FILE
+from trizone.data_tools.loading.sources import FORMATS, natural_order
+from trizone.data_tools.loading.survey import MissingKeyError
+from trizone.dynamo.errors import ApiError, suppress_api_errors
+from trizone.errors import CommandError
+from trizone.toolkit.client.dynamo_client import RetryCallback
+from trizone.toolkit.client.router_client import RouterClient, client_error
+from trizone.toolkit.client.target import Endpoint
+from trizone.toolkit.local.data_directory import write_json
+from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
+from trizone.toolkit.terminal.text import printable
+
+SeedFiles: TypeAlias = Sequence[tuple[str, Path]]
+"""The seed of a project: JSON files, each after the name of the table that it fills."""
+
+ONE_TABLE: Final = ("table.json", "schema.json", "manifest-summary.json", "AWSDynamoDB")
+"""A folder with one of these is a table's dump, unless something else in it defines a table."""
+SINGLE_WRITES: Final = ("PutItem", "UpdateItem", "DeleteItem")
+"""An import sends these for the conditional writes and updates of a request file."""
+HEAD_BYTES: Final = 1 << 16
+SUFFIX: Final = ".options"
+"""Of the file with the flags for one part of a seed."""
+OPTIONS_BYTES_MAX: Final = 1 << 16
+NAMED_MAX: Final = 10
+"""An error names this many of the parts that were not loaded."""
+
+
+class SeedRecord(msgspec.Struct):
+    """The tables that a seed has changed, each noted before the request."""
+
+    created: set[str]
+    updated: set[str]
+    """Other tables that got single writes, which can neither be undone nor repeated."""
+    empty: set[str] = msgspec.field(default_factory=set)
+    """Other tables without items at the first attempt. Their rows are the seed's own, so it may write them again."""
+
+
+class SeedClient(RouterClient):
+    """Keeps its record in `file`, and refuses to write to `kept`. Other tables may get items from several files."""
+
+    kept: Collection[str] = ()
+
+    def __init__(self, endpoint: Endpoint, file: Path) -> None:
+        super().__init__(endpoint)
+        self._file, self.record = file, SeedRecord(set(), set())
+
+    def send(self, operation: str, request: Mapping[str, Any], on_retry: RetryCallback | None = None) -> bytes:
+        """Record what the request will change, and send it. Also raises HasItemsError and OSError."""
+        record, table = self.record, request.get("TableName", "")
+        written = [table] if operation in SINGLE_WRITES else []
+        for name in request["RequestItems"] if operation == "BatchWriteItem" else written:
+            if name in self.kept:
+                raise HasItemsError(f"The table {name} already has items; add --append to write the seed over them.")
+        if operation == "CreateTable" or (written and table not in record.created and table not in record.updated):
+            (record.updated if written else record.created).add(table)
+            self.save()
+        try:
+            return super().send(operation, request, on_retry)
+        except ApiError as error:
+            if operation == "CreateTable" and error.status < 500:  # someone else may have been quicker
+                record.created.remove(table)
+                self.save()
+            raise
+
+    def save(self) -> None:
+        """Write the record durably."""
+        write_json(self._file, msgspec.to_builtins(self.record))
+        sync_directory(self._file.parent)
+
+
+def seed_cluster(
+    seed: Path,
+    data: Path,
+    endpoint: Endpoint,
+    on_progress: ProgressCallback,
+    *,
+    append: bool,
+    files: SeedFiles | None = None,
+) -> None:
+    """Load the seed for `trizone up`, after undoing an unfinished one. Raises CommandError, ApiError and OSError.
+
+    With `files`, `seed` is the template that names them.
+    """
+    begun, served = data / BEGUN_FILE, data / SERVED_FILE
+    client = SeedClient(endpoint, begun)
+    own: set[str] = set()
+    for file in filter(Path.exists, (served, begun)):
+        own = _undo(client, file, on_progress)
+    tables = _tables(client)
+    filled = {name for name in tables if has_items(client, name)}
+    if names := ", ".join(sorted(filled & own)):
+        on_progress(ProgressEvent("warning", f"The rows that an unfinished seed has written stay in {names}."))
+    filled -= own
+    client.record.empty, client.kept = tables - filled, () if append else filled
+    client.save()
+    served.unlink(missing_ok=True)
+    load_seed(client, files or seed, on_progress)
+    write_json(data / DONE_FILE, {"seed": str(seed.absolute())})
+    sync_directory(data)
+    begun.unlink()
+
+
+def load_seed(client: RouterClient, seed: Path | SeedFiles, on_progress: ProgressCallback) -> None:
+    """Load a seed, whether or not its tables have items. Raises CommandError, which names the file."""
+    if not isinstance(seed, Path):
+        for name in () if isinstance(client, SeedClient) else dict(seed):  # that one needs --append for such tables
+            with suppress_api_errors("ResourceNotFoundException", "AccessDeniedException", "ValidationException"):
+                if has_items(client, name):
+                    warning = f"The table {name} has items; the seed replaces those with its keys."
+                    on_progress(ProgressEvent("warning", warning))
+        _load_parts(client, seed, on_progress)
+        return
+    try:
+        parts = _parts_of(seed, on_progress)
+    except OSError as error:
+        raise CommandError(printable(f"The seed {error.filename} cannot be read: {error.strerror}.")) from None
+    if not parts:
+        raise CommandError(f"The seed {seed} has no files that can be imported.")
+    _load_parts(client, [("", part) for part in parts], on_progress)
+
+
+def _load_parts(client: RouterClient, parts: SeedFiles, on_progress: ProgressCallback) -> None:
+    """Import each part, into its table if that has a name. An error ends the seed, and names the parts after it."""
+    filled: dict[str, Path] = {}
+    for at, (name, part) in enumerate(parts):
+        try:
+            tables = _load_part(client, part, on_progress, name)
+        except CommandError as error:
+            if not (later := [str(each) for _, each in parts[at + 1 :]]):
+                raise
+            more = f" and {len(later) - NAMED_MAX} more" if len(later) > NAMED_MAX else ""
+            left = f"The seed ends here, without {', '.join(later[:NAMED_MAX])}{more}."
+            raise CommandError(printable(f"{str(error).rstrip('. ')}. {left}")) from None
+        for table in () if name else tables:
+            if table.rows and (first := filled.setdefault(table.name, part)) != part:
+                warning = f"{first.name} and {part.name} both fill {table.name}; of rows with one key, the later wins."
+                on_progress(ProgressEvent("warning", warning))
+
+
+def _load_part(client: RouterClient, part: Path, on_progress: ProgressCallback, table: str = "") -> list[ImportedTable]:
+    """Import one file or folder. A seed has no command line, so a warning or error says where its flags go.
+
+    A project's file for a `table` has the format of its plugin, and needs no flags.
+    """
+    advice = f"A seed takes the options for {part.name} from a file {part.name}{SUFFIX} beside it."
+    first_warning = ""
+
+    def watch(event: ProgressEvent) -> None:
+        nonlocal first_warning
+        if event.kind == "warning":
+            first_warning = first_warning or event.text[:2_000]
+        on_progress(event)
+
+    try:
+        options = _options_of(part)
+        if table:
+            options = replace(options, name=table, format=options.format or "json")
+        result = import_path(client, part, options, watch)
+    except (CommandError, ApiError) as error:
+        cause = str(client_error(error) if isinstance(error, ApiError) else error)
+        if isinstance(error, MissingKeyError) and table:
+            cause = f"There is no table {table} for this seed."
+        elif isinstance(error, MissingKeyError):
+            cause += (
+                f" In a seed, {part.name} fills the table of exactly that name: put its CreateTable request into "
+                f"a JSON file beside it, or its options into {part.name}{SUFFIX}."
+            )
+        elif isinstance(error, CommandError) and not isinstance(error, HasItemsError) and not table:
+            cause += f" {advice}"
+        raise CommandError(printable(f"{part}: {cause}")) from None
+    if first_warning and not table:
+        on_progress(ProgressEvent("warning", advice))
+    for each in result.tables:
+        on_progress(ProgressEvent("step", each.summary()))
+    if not result.complete:  # a test suite loads a folder without showing warnings
+        cause = "Only its valid items are imported." if table else first_warning
+        raise CommandError(printable(f"{part} is not completely valid. {cause}"))
+    return result.tables
+
+
+def _options_of(part: Path) -> ImportOptions:
+    """Read the flags for a part from the file beside it. A part may always append. Raises CommandError."""
+    file = Path(f"{part}{SUFFIX}")
+    if part.is_dir() and (inner := next(part.rglob(f"*{SUFFIX}"), None)):
+        raise CommandError(f"The folder is imported as a whole, so {inner.name} must become {file.name} beside it.")
+    if not file.is_file():
+        return ImportOptions(append=True)
+    try:
+        if file.stat().st_size > OPTIONS_BYTES_MAX:
+            raise ValueError("it is larger than 64 KB")
+        lines = [line for line in decode_text(file.read_bytes()).splitlines() if not line.lstrip().startswith("#")]
+        options = parse_flags(shlex.split("\n".join(lines)))
+    except (OSError, ValueError) as error:
+        raise CommandError(f"{file.name} is not valid: {str(error).rstrip('.')}.") from None
+    return replace(options, append=True, schema=options.schema and file.parent / options.schema)
+
+
+def _parts_of(seed: Path, on_progress: ProgressCallback) -> list[Path]:
+    """Return the files and folders to import: first those that define tables, and each group in the order of names."""
+    if seed.is_file():
+        return [seed]
+    ordered = sorted(sorted(seed.iterdir()), key=natural_order)
+    entries = [path for path in ordered if not path.name.startswith((".", "~$", "__MACOSX"))]
+    described = {Path(f"{path}{SUFFIX}") for path in entries}
+    entries = [path for path in entries if path not in described]
+    parts = [path for path in entries if path.is_dir() or _is_importable(path)]
+    defining = [path for path in parts if _defines_tables(path)]
+    if any(path.name in ONE_TABLE for path in entries) and all(path.name in ONE_TABLE for path in defining):
+        return [seed]
+    for path in sorted({*entries} - {*parts}):
+        on_progress(ProgressEvent("warning", f"{path}: skipped, because its extension is not that of a format"))
+    return list(dict.fromkeys([*defining, *parts]))
+
+
+def _is_importable(path: Path) -> bool:
+    if path.suffix == SUFFIX:
+        raise CommandError(printable(f"The seed has no {path.stem} for {path}."))
+    return bool({*path.name.lower().split(".")[1:]} & FORMATS.keys() or ARCHIVE.fullmatch(path.name))
+
+
+def _defines_tables(path: Path) -> bool:
+    """Guess from the names and the first bytes whether a part defines a table."""
+    if path.is_dir():
+        return any(each.name in ONE_TABLE or (each.is_file() and _defines_tables(each)) for each in path.iterdir())
+    if not path.is_file() or ARCHIVE.fullmatch(path.name):
+        return path.is_file()
+    with path.open("rb") as file:
+        head = file.read(HEAD_BYTES).replace(b"\0", b"")  # for UTF-16
+    return any(word in head for word in (b'"KeySchema"', b'"AttributeDefinitions"', b'"DataModel"'))
+
+
+def _undo(client: RouterClient, file: Path, on_progress: ProgressCallback) -> set[str]:
+    """Delete the tables that an unfinished seed has created, and return the others that hold only its rows.
+
+    Raises CommandError if that is not safe or not enough.
+    """
+    try:
+        record = msgspec.json.decode(file.read_bytes(), type=SeedRecord)
+    except msgspec.DecodeError:
+        raise CommandError(f"{file} does not hold what Trizone writes there.") from None
+    tables, has_served = _tables(client), file.name == SERVED_FILE
+    if stuck := tables & (record.updated | record.created if has_served else record.updated):
+        cause = "the cluster has served since" if has_served else "it sent updates or conditional writes"
+        raise CommandError(
+            f"An unfinished seed has changed {', '.join(sorted(stuck))}, and cannot be undone because {cause}. Start "
+            f"without the seed and delete those tables, or remove {file} to load the whole seed again with --append."
+        )
+    if created := tables & record.created:
+        names = ", ".join(sorted(created))
+        on_progress(ProgressEvent("warning", f"Deleting the tables that an unfinished seed has created: {names}."))
+        _delete(client, created)
+    return set() if has_served else record.empty
+
+
+def _tables(client: RouterClient) -> set[str]:
+    return set(client.listed("ListTables", "TableNames", "TableName"))
+
+
+def _delete(client: RouterClient, names: set[str]) -> None:
+    """Delete the tables, and wait until they are gone. One that is still being created refuses at first."""
+    while names := names & _tables(client):
+        for name in names:
+            with suppress_api_errors("ResourceInUseException", "ResourceNotFoundException"):
+                client.call("DeleteTable", TableName=name)
+        client.pause(0.05)

@@ -1,0 +1,315 @@
+"""Decides which files of a folder are imported, and in which order."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from base64 import b64encode
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path, PurePosixPath
+from typing import Final, TypeVar
+
+import msgspec
+
+from trizone.cluster.runtime.text_files import FILE_BYTES_MAX, TextError, decode_text, read_limited
+from trizone.data_tools.loading.archives import ARCHIVE
+from trizone.data_tools.loading.options import DIALECTS, ImportReporter
+from trizone.data_tools.loading.reading import content_of, damage_in
+from trizone.data_tools.loading.schema import SCHEMA_FILE
+from trizone.errors import CommandError
+from trizone.formats.manifests import FILES, NAME_LETTERS, SUMMARY, data_files
+from trizone.formats.rows import Format
+from trizone.toolkit.terminal.progress import ProgressEvent
+
+T = TypeVar("T")
+FORMATS: Final[dict[str, Format]] = {
+    "csv": "CSV",
+    "tsv": "CSV",
+    "json": "DYNAMODB_JSON",
+    "jsonl": "DYNAMODB_JSON",
+    "ndjson": "DYNAMODB_JSON",
+    "ion": "ION",
+    "xlsx": "XLSX",
+    "xlsm": "XLSX",
+}
+"""By extension."""
+FORCED: Final[dict[str, Format]] = FORMATS | dict(zip(DIALECTS, ("CSV", "DYNAMODB_JSON", "DYNAMODB_JSON"), strict=True))
+"""By the value of --format."""
+DUMP_SCHEMA: Final = "schema.json"
+PIPELINE_MANIFEST: Final = "manifest"
+FILES_BYTES_MAX: Final = 64 << 20
+"""Of manifest-files.json, which has about 250 bytes for each file."""
+_STARTED: Final = "_started"
+_MANIFESTS: Final = (FILES, "manifest-files.md5", "manifest-summary.md5")
+"""An export gets these just before its summary."""
+_MD5: Final = re.compile(rb"[A-Za-z0-9+/]{22}==|[0-9a-f]{32}")
+_EXPORTED_NAME: Final = re.compile(rf"\b[a-z2-7]{{{2 * NAME_LETTERS}}}\b")
+
+
+@dataclass
+class Source:
+    """What to import. `counts` has the number of records that a manifest gives for each file."""
+
+    reporter: ImportReporter
+    name: str
+    schema: Path | None
+    files: list[tuple[Path, Format]] = field(default_factory=list)
+    incremental: bool = False
+    counts: dict[Path, int] = field(default_factory=dict)
+
+
+class _Summary(msgspec.Struct, rename="camel"):
+    """An export's manifest-summary.json. Its times are ISO 8601 in UTC, which sort as text."""
+
+    table_arn: str
+    output_format: Format
+    table_id: str = ""
+    export_time: str = ""
+    export_from_time: str = ""
+    export_to_time: str = ""
+    item_count: int | None = None
+
+    def __post_init__(self) -> None:
+        if not self.export_time and not self.export_to_time:
+            raise ValueError("it has neither exportTime nor exportToTime")
+
+    @property
+    def name(self) -> str:
+        return self.table_arn.rpartition("/")[2]
+
+
+class _PipelineEntry(msgspec.Struct):
+    url: str
+    mandatory: bool = True
+
+
+class _PipelineManifest(msgspec.Struct):
+    entries: list[_PipelineEntry]
+
+
+def find_source(
+    path: Path, name: str | None, forced: Format | None, schema: Path | None, reporter: ImportReporter
+) -> Source:
+    """Choose a folder's exports if it has any, and otherwise its data files. Raises CommandError and OSError.
+
+    Compressed files are verified, and damaged ones are left out.
+    """
+    reporter.on_progress(ProgressEvent("status", "Checking the files"))
+    source = _chosen_files(path, name, forced, schema, reporter)
+    source.files = [(file, kind) for file, kind in source.files if _is_intact(file, reporter)]
+    if not source.files and not reporter.complete:
+        raise CommandError("No file can be imported, so nothing was changed.", code=1)
+    return source
+
+
+def _is_intact(path: Path, reporter: ImportReporter) -> bool:
+    if damage := damage_in(path):
+        reporter.warn_incomplete(f"{path}: {damage}; none of its rows is imported")
+    return not damage
+
+
+def _chosen_files(
+    path: Path, name: str | None, forced: Format | None, schema: Path | None, reporter: ImportReporter
+) -> Source:
+    path.stat()
+    if path.name in (SUMMARY, FILES) or _is_pipeline_manifest(path):
+        path = path.parent
+    if not path.is_dir():
+        if not path.is_file():
+            raise CommandError(f"{path} is not a regular file; save its content to one.")
+        if not (kind := forced or _format_of(path) or content_of(path).format):
+            if damage := damage_in(path):
+                raise CommandError(f"{path}: {damage}.")
+            cause = content_of(path).cause
+            raise CommandError(
+                f"{path} is {cause}."
+                if cause
+                else f"The format of {path} is unknown; save it as CSV, JSON, Ion or .xlsx, or add --format."
+            )
+        return Source(reporter, path.name.partition(".")[0], schema, [(path, kind)])
+    files = _files_in(path)
+    decode = msgspec.json.Decoder(_Summary).decode
+    summaries = {file.parent: _read(file, decode, reporter) for file in files if file.name == SUMMARY}
+    written = {file.parent for file in files if file.name in _MANIFESTS}
+    for folder in sorted((written | {file.parent for file in files if file.name == _STARTED}) - summaries.keys()):
+        if not summaries:
+            raise CommandError(f"The export {folder} is unfinished: it has no {SUMMARY}.")
+        if folder in written:
+            reporter.warn_incomplete(f"{folder}: skipped, because its {SUMMARY} is missing")
+        else:
+            reporter.warn(f"{folder}: skipped, because the export is unfinished")
+    if summaries:
+        return _exports(path, summaries, name, schema, reporter)
+    source = Source(reporter, path.resolve().name, schema or _schema_in(path))
+    schemas = {each.resolve() for each in (schema, _schema_in(path)) if each}
+    files = [file for file in files if file.resolve() not in schemas]
+    if not forced and any(_text_format_of(file) and not _is_schema(file, DUMP_SCHEMA) for file in files):
+        _add_files(source, files, _text_format_of)
+    elif manifests := list(filter(_is_pipeline_manifest, files)):
+        _add_pipeline_export(source, manifests, files)
+    else:  # tools such as Hive write data files without an extension
+        _add_files(source, files, lambda file: forced or _format_of(file) or content_of(file).format)
+    if not source.files:
+        raise CommandError(f"The folder {path} has no export, and no CSV, JSON, Ion or .xlsx files.")
+    return source
+
+
+def natural_order(path: Path) -> list[str]:
+    """Return a sort key that puts batch2 before batch10."""
+    return [re.sub("[0-9]+", lambda digits: digits[0].zfill(64), part) for part in path.parts]
+
+
+def _files_in(folder: Path) -> list[Path]:
+    """List the files below a folder, without hidden files, Excel's lock files and macOS's archive metadata."""
+    files = []
+    for path in sorted(folder.iterdir()):
+        if not path.name.startswith((".", "~$", "__MACOSX")):
+            if path.is_file():
+                files.append(path)
+            elif path.is_dir() and not folder.resolve().is_relative_to(path.resolve()):
+                files += _files_in(path)
+    return files
+
+
+def _format_of(path: Path) -> Format | None:
+    name = path.name.lower().removesuffix(".gz").removesuffix(".zst").removesuffix(".zstd")
+    return FORMATS.get(name.rpartition(".")[2])
+
+
+def _text_format_of(path: Path) -> Format | None:
+    """Return the format of a text file. A workbook beside text files is often their original, so it gets none."""
+    return None if (kind := _format_of(path)) == "XLSX" else kind
+
+
+def _add_files(source: Source, files: list[Path], format_of: Callable[[Path], Format | None]) -> None:
+    for file in files:
+        if kind := format_of(file):
+            source.files.append((file, kind))
+        elif cause := content_of(file).cause:
+            source.reporter.warn(f"{file}: skipped, because it is {cause}")
+        elif _format_of(file) or content_of(file).format or ARCHIVE.fullmatch(file.name):
+            source.reporter.warn(f"{file}: skipped, because of its extension; import it by itself")
+        elif file.name != "_SUCCESS" and _is_intact(file, source.reporter):
+            source.reporter.warn(f"{file}: skipped, because its format is unknown")
+
+
+def _is_pipeline_manifest(path: Path) -> bool:
+    is_small = path.name == PIPELINE_MANIFEST and path.is_file() and path.stat().st_size < 16 << 20
+    return is_small and b'"DynamoDB-export"' in path.read_bytes()
+
+
+def _add_pipeline_export(source: Source, manifests: list[Path], files: list[Path]) -> None:
+    """Add the files of an export of Data Pipeline or EMR."""
+    if manifests[1:]:
+        folders = ", ".join(str(each.parent) for each in manifests)[:1_000]
+        raise CommandError(f"There are several exports of Data Pipeline; import one of {folders}.")
+    for entry in _read(manifests[0], msgspec.json.Decoder(_PipelineManifest).decode, source.reporter).entries:
+        if (path := manifests[0].parent / PurePosixPath(entry.url).name).is_file():
+            source.files.append((path, "DYNAMODB_JSON"))
+        elif entry.mandatory:
+            raise CommandError(f"The export is incomplete: {path} is missing.")
+    for file in sorted(set(files) - {path for path, _ in source.files} - {manifests[0]}):
+        if _is_schema(file, DUMP_SCHEMA):
+            source.files.append((file, "DYNAMODB_JSON"))
+        elif file.name != "_SUCCESS":
+            source.reporter.warn(f"{file}: skipped, because the manifest does not list it")
+
+
+def _schema_in(*folders: Path) -> Path | None:
+    return next((folder / SCHEMA_FILE for folder in folders if _is_schema(folder / SCHEMA_FILE, SCHEMA_FILE)), None)
+
+
+def _is_schema(path: Path, name: str) -> bool:
+    is_small = path.name == name and path.is_file() and path.stat().st_size < 1 << 20
+    return is_small and b"KeySchema" in path.read_bytes().replace(b"\0", b"")
+
+
+def _exports(
+    root: Path, summaries: dict[Path, _Summary], name: str | None, schema: Path | None, reporter: ImportReporter
+) -> Source:
+    """Choose the newest full export, and the incremental ones after it."""
+    summaries = {folder: each for folder, each in summaries.items() if each.name == name} or summaries
+    if len(tables := {each.table_arn: f"{folder} ({each.name})" for folder, each in summaries.items()}) > 1:
+        raise CommandError(f"{root} has exports of several tables; import one of {', '.join(tables.values())}.")
+    base_folder, base = max(summaries.items(), key=lambda each: each[1].export_time)
+    source, reached = Source(reporter, base.name, schema or _schema_in(base_folder, root)), base.export_time
+    for path in dict.fromkeys(folder / SCHEMA_FILE for folder in (base_folder, root)):
+        if source.schema is None and path.is_file():
+            source.reporter.warn(f"{path}: skipped, because it is broken: it has no KeySchema")
+    if reached:
+        listed = _add_export(source, base_folder / FILES, base_folder / "data", base)
+        _add_unlisted(source, base_folder / "data", listed)
+    else:
+        source.reporter.warn(f"{root}: there is no full export, so only the changed items are imported")
+    for folder, each in sorted(summaries.items(), key=lambda each: each[1].export_from_time):
+        if each.export_to_time > reached and each.table_id == base.table_id:
+            if "" < reached < each.export_from_time:
+                source.reporter.warn(f"{folder}: no export has the changes from {reached} to {each.export_from_time}")
+            elif each.export_from_time < reached:  # it has no line for an item that was added and deleted within it
+                source.reporter.warn_incomplete(
+                    f"{folder}: it begins at {each.export_from_time}, before the export that ends at {reached}, so "
+                    "items may keep an outdated state; export again from that time"
+                )
+            _add_export(source, folder / FILES, folder.resolve().parent / "data", each)
+            source.incremental, reached = True, each.export_to_time
+    return source
+
+
+def _add_unlisted(source: Source, data: Path, listed: set[Path]) -> None:
+    """Add the user's own files from an export's folder, and skip copies and leftovers of exports.
+
+    The user's files come first, so that they replace no exported row.
+    """
+    exported, source.files = source.files, []
+    starts = {file.name[:NAME_LETTERS] for file, _ in exported}
+    for file in sorted(set(_files_in(data)) - listed - {file for file, _ in exported}):
+        if _EXPORTED_NAME.search(file.name) or any(start in file.name for start in starts):
+            source.reporter.warn(f"{file}: skipped, because the manifest does not list it")
+        else:
+            _add_files(source, [file], _text_format_of)
+    for file, _ in source.files:
+        source.reporter.warn(f"{file}: not part of the export, so it only adds items that the export lacks")
+    source.files += exported
+
+
+def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -> set[Path]:
+    """Add and verify the files that a manifest lists, and return their paths, also those of skipped ones.
+
+    Only the last part of an object's key counts, because people download exports without their prefix.
+    """
+    entries, kind = _read(manifest, data_files, source.reporter), summary.output_format
+    listed = sum(entry.item_count for entry in entries)
+    if summary.item_count is not None and listed < summary.item_count:
+        raise CommandError(f"The export is incomplete: {manifest} lists {listed} of its {summary.item_count} items.")
+    paths = [data / PurePosixPath(entry.key).name for entry in entries]
+    for entry, path in zip(entries, paths, strict=True):
+        source.counts[path] = source.counts[path.with_suffix("")] = entry.item_count
+        if path.is_file():
+            with path.open("rb") as file:
+                digest = hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).digest()
+            if b64encode(digest).decode() == entry.md5_checksum:
+                source.files.append((path, kind))
+            else:
+                problem = "its checksum differs from the manifest's; if you have edited it, unpack it"
+                source.reporter.warn_incomplete(f"{path}: skipped, because {problem}")
+        elif (unpacked := path.with_suffix("")).is_file():
+            source.files.append((unpacked, kind))
+        elif entry.item_count:
+            raise CommandError(f"The export is incomplete: {path} is missing.")
+    return set(paths)
+
+
+def _read(path: Path, decode: Callable[[bytes], T], reporter: ImportReporter) -> T:
+    """Decode a manifest, and compare it with the checksum beside it, if there is one."""
+    content = read_limited(path, FILE_BYTES_MAX if path.name == SUMMARY else FILES_BYTES_MAX)
+    try:
+        manifest = decode(text := decode_text(content).encode())
+    except (msgspec.DecodeError, TextError, RecursionError) as error:
+        raise CommandError(f"The manifest {path} is not valid: {error}.") from None
+    if (checksum := path.with_suffix(".md5")).is_file() and (expected := _MD5.match(read_limited(checksum))):
+        # Editors and Git change the encoding and the line ends, which does no harm.
+        digests = [hashlib.md5(each, usedforsecurity=False).digest() for each in (content, text, text.rstrip())]
+        if not any(expected[0] in (b64encode(each), each.hex().encode()) for each in digests):
+            reporter.warn_incomplete(f"{path}: it does not match {checksum.name}; if you have edited it, delete that")
+    return manifest

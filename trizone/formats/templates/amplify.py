@@ -1,0 +1,41 @@
+"""Turns Amplify's custom resources for tables into plain tables.
+
+Source: the construct AmplifyDynamoDBTable and its table manager, in aws-amplify/amplify-category-api.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from trizone.formats.templates import kinds
+from trizone.formats.templates.document import LinedDict, members, place_of
+from trizone.formats.templates.intrinsics import function_of
+
+ATTRIBUTES: Final = {"TableName": "Ref", "TableArn": "Arn", "TableStreamArn": "StreamArn"}
+_FOR_THE_MANAGER: Final = (
+    "ServiceToken", "ServiceTimeout", "AllowDestructiveGraphqlSchemaUpdates", "ReplaceTableUponGsiUpdate", "IsImported",
+)  # fmt: skip
+_SPELLINGS: Final = {each.lower(): each for each in ("SSESpecification", "SSEEnabled", "SSEType", "KMSMasterKeyId")}
+
+
+def expand_amplify(resources: LinedDict) -> None:
+    """Replace each of Amplify's tables in `resources`."""
+    for name, written in resources.items():
+        if members(written).get("Type") in kinds.AMPLIFY_TABLES:
+            resource, properties = LinedDict(written), _capitalised(members(written.get("Properties")))
+            for key in _FOR_THE_MANAGER:
+                properties.pop(key, None)
+            metadata = {**members(written.get("Metadata")), kinds.WRITTEN_TYPE: written["Type"]}
+            resource.update(Type=kinds.TABLE, Properties=properties, Metadata=metadata)
+            resources[name] = resource
+
+
+def _capitalised(node: Any) -> Any:
+    if isinstance(node, list):
+        return [_capitalised(each) for each in node]
+    if not isinstance(node, dict) or function_of(node) not in ("", "Fn::If"):
+        return node
+    result = LinedDict()
+    for key, each in node.items():
+        result.put(_SPELLINGS.get(key.lower(), key[:1].upper() + key[1:]), _capitalised(each), place_of(node, key))
+    return result

@@ -1,0 +1,39 @@
+"""Tells whether a stack's tables have their names from the way in which earlier versions read a project's settings.
+
+A table whose name changes is replaced by an empty one, so such a stack keeps that reading.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from trizone.formats.templates import kinds
+from trizone.formats.templates.document import TemplateDocument
+from trizone.formats.templates.names import Exports
+from trizone.formats.templates.stack import StackScope, StackTemplate, TemplateError, all_pending
+
+
+def table_names(
+    document: TemplateDocument, scope: StackScope, parameters: Mapping[str, str], exports: Exports
+) -> dict[str, str]:
+    """Return each table's name by its logical id, or "" for a generated one. A faulty template has no tables."""
+    try:
+        template = StackTemplate(document, scope, parameters, exports)
+        tables = (key for key, each in template.resources.items() if each.type in (kinds.TABLE, kinds.GLOBAL_TABLE))
+        return {key: str(template.properties(key, all_pending).get("TableName") or "") for key in tables}
+    except TemplateError:
+        return {}
+
+
+def kept_names(deployed: Mapping[str, str], earlier: Mapping[str, str], corrected: Mapping[str, str]) -> list[str]:
+    """Describe the deployed tables that fit the earlier reading, and that the corrected one would replace or delete."""
+    return [
+        f"{name} instead of {corrected[key]}" if corrected.get(key) else name
+        for key, name in deployed.items()
+        if earlier.get(key) in (name, "") and corrected.get(key) not in (name, earlier[key])
+    ]
+
+
+def keeps_all(deployed: Mapping[str, str], names: Mapping[str, str]) -> bool:
+    """Return whether a reading that gives these names has each deployed table."""
+    return all(names.get(key) in (name, "") for key, name in deployed.items())

@@ -1,0 +1,50 @@
+"""Reads the build settings of SAM and of Serverless and its plugins, as options for esbuild."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+
+from trizone.formats.templates.document import listed, members
+from trizone.formats.templates.parameters import as_text
+
+SERVICE: Final = "trizone:service"
+"""In the Metadata of a Serverless function, and only on this machine: its `outputs`, `options` and `layers`."""
+
+_BUNDLERS: Final = re.compile("esbuild|webpack|bundle|typescript|rollup|parcel|swc")
+_OUTPUTS: Final = (".esbuild/.build", ".serverless/build", ".build", ".webpack/service")
+# The options that change what the code does. The others are about where and how the output is written.
+_TEXTS: Final = ("format", "packages", "tsconfig")
+_LISTS: Final = ("conditions", "external", "inject", "mainFields")
+_MAPPINGS: Final = ("alias", "banner", "define", "footer", "loader")
+
+
+def service_build(key: str, plugins: Any, custom: dict[str, Any], build: Any) -> dict[str, Any]:
+    """Return the `outputs` and `options` of the function `key`, from these sections of its service."""
+    bundle, built_in = members(custom.get("bundle")), members(build).get("esbuild")
+    aliases = {name: f"./{path}" for each in listed(bundle.get("aliases")) for name, path in members(each).items()}
+    options = {"alias": aliases, "external": bundle.get("externals"), "tsconfig": bundle.get("tsConfig")}
+    options |= members(custom.get("esbuild")) | members(built_in)
+    work, output = options.get("outputWorkFolder", ".esbuild"), options.get("outputBuildFolder", ".build")
+    return {
+        "outputs": list(dict.fromkeys((*_OUTPUTS, f"{work}/{output}", f".webpack/{key}"))),
+        "options": options if built_in or build == "esbuild" or _BUNDLERS.search(str(plugins)) else None,
+    }
+
+
+def esbuild_options(settings: Any) -> dict[str, Any]:
+    """Return settings in the form of esbuild's API. SAM's have capitals, and lists of NAME=VALUE for mappings."""
+    given = {name[:1].lower() + name[1:]: value for name, value in members(settings).items()}
+    options: dict[str, Any] = {name: given[name] for name in _TEXTS if isinstance(given.get(name), str)}
+    for name in _LISTS:
+        options[name] = [part.strip() for each in _texts(given.get(name)) for part in each.split(",")]
+    for name in _MAPPINGS:
+        pairs = members(given.get(name)).items() or [
+            each.split("=", 1) for each in _texts(given.get(name)) if "=" in each
+        ]
+        options[name] = {key: as_text(value) for key, value in pairs if isinstance(value, str | int | float)}
+    return {name: value for name, value in options.items() if value}
+
+
+def _texts(node: Any) -> list[str]:
+    return [each for each in listed(node) if isinstance(each, str)]

@@ -1,0 +1,130 @@
+"""Reads `.env` files as the Serverless Framework and its dotenv plugin do.
+
+The rules are those of the framework's versions 3.40 and 4.41, and of the packages dotenv 16 and dotenv-expand 10.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from trizone.formats.templates.document import listed, members
+from trizone.formats.templates.errors import TemplateError, WorkAllowance
+from trizone.formats.templates.files.reading import ProjectFiles, read_bytes
+from trizone.formats.templates.parameters import as_text
+
+MAX_FILES: Final = 20
+
+_MAX_REPLACEMENTS: Final = 100
+_MAX_EXPANDED: Final = 4_096  # Lambda's limit for all variables of a function
+_QUOTED: Final = "|".join(rf"{quote}(?:\\{quote}|[^{quote}])*{quote}" for quote in "'\"`")
+_LINE: Final = re.compile(
+    rf"^[ \t]*+(?:export[ \t]++)?([\w.-]++)(?:\s*+=|:[ \t])(?:\s*+({_QUOTED})[ \t]*+(?:#.*)?$|([^#\n]*))",
+    re.MULTILINE | re.ASCII,
+)
+_EARLIER_LINE: Final = re.compile(
+    r"""^[ \t]*(?:export )?([\w.-]+)[ \t]*=[ \t]*(?:"([^"]*)"|'([^']*)'|([^#\r\n]*))""", re.MULTILINE
+)
+_DOLLAR: Final = re.compile(r"(?<!\\)\$")
+_REFERENCE: Final = re.compile(r"\$\{?(\w+)(?::-([^}\\]*))?\}?", re.ASCII)
+
+
+def framework_version(declared: object, files: ProjectFiles) -> int:
+    """Return the major version: the installed one, else `frameworkVersion`, else that of package.json, else 3."""
+    installed = _package(files, "node_modules/serverless/package.json").get("version")
+    project = _package(files, "package.json")
+    wanted = members(project.get("dependencies")) | members(project.get("devDependencies"))
+    for version in (installed, declared, wanted.get("serverless")):
+        if match := re.match(r"[\^~>= v]*([0-9]{1,3})", as_text(version)):
+            return int(match[1])
+    return 3
+
+
+def _package(files: ProjectFiles, name: str) -> dict[str, object]:
+    with suppress(TemplateError):  # it is only a hint, so its faults and warnings are none of the service's
+        return members(files.beside(files.folder / "package.json").data(name))
+    return {}
+
+
+def framework_environment(
+    files: ProjectFiles, environment: Mapping[str, str], stage: str, version: int, use_dotenv: object
+) -> dict[str, str] | None:
+    """Return the environment after the framework has read its files, or None if it reads none.
+
+    Before version 4 it reads one file, and expands its variables. Since then it reads several, and expands nothing.
+    """
+    usual = [f".env.{stage}", ".env"]
+    if use_dotenv is False or (version < 4 and not use_dotenv):
+        return None
+    loaded = dict(environment)
+    if version < 4:
+        if path := files.find(usual[0]) or files.find(usual[1]):
+            load_file(path, loaded, expands=True)
+        return loaded
+    for path in filter(None, map(files.find, [*usual, *_further_names(files, use_dotenv, usual)])):
+        load_file(path, loaded, expands=False)
+    return loaded
+
+
+def _further_names(files: ProjectFiles, use_dotenv: object, usual: list[str]) -> Iterator[str]:
+    """Yield the files that `useDotenv` names, and the usual ones of the folders that it names."""
+    for entry in listed(use_dotenv)[:MAX_FILES]:
+        if isinstance(entry, str):
+            is_folder = os.path.isdir(files.folder / entry)
+            yield from [f"{entry}/{name}" for name in usual] if is_folder else [entry]
+
+
+def earlier_environment(files: ProjectFiles, environment: Mapping[str, str], stage: str) -> dict[str, str]:
+    """Return the environment that Trizone used up to 0.5, from which deployed tables may have their names."""
+    loaded = dict(environment)
+    for path in filter(None, map(files.find, (f".env.{stage}", ".env"))):
+        found = _EARLIER_LINE.findall(_text(path))
+        values = {name: double.replace("\\n", "\n") or single or bare.strip() for name, double, single, bare in found}
+        loaded = values | loaded
+    return loaded
+
+
+def load_file(path: Path, environment: dict[str, str], *, expands: bool) -> dict[str, str]:
+    """Add to the environment the file's variables that it lacks, and return them all. Raises TemplateError.
+
+    If it `expands` them, the returned values are the environment's. Otherwise they are the file's.
+    """
+    lines = _LINE.findall(re.sub("\r\n?", "\n", _text(path)))
+    written = {name: _unquoted(quoted or bare.strip()) for name, quoted, bare in lines}
+    for name, value in written.items():
+        environment.setdefault(name, value)
+    if expands:
+        work = WorkAllowance()
+        for name in written:
+            written[name] = _expanded(environment[name], environment, written, work).replace("\\$", "$")
+        environment.update(written)
+    return written
+
+
+def _text(path: Path) -> str:
+    return read_bytes(path).decode("utf-8-sig", "replace")
+
+
+def _unquoted(value: str) -> str:
+    is_quoted = len(value) > 1 and value[0] == value[-1] and value[0] in "'\"`"
+    inner = value[1:-1] if is_quoted else value
+    return inner.replace("\\n", "\n").replace("\\r", "\r") if value.startswith('"') else inner
+
+
+def _expanded(value: str, environment: Mapping[str, str], written: Mapping[str, str], work: WorkAllowance) -> str:
+    """Replace the references from right to left. A value that refers to itself or grows too long stays as it is."""
+    text = value
+    for _ in range(_MAX_REPLACEMENTS):
+        if len(text) > _MAX_EXPANDED:
+            break
+        work.spend((), 1, len(text))
+        dollars = [each.start() for each in _DOLLAR.finditer(text)]
+        if not dollars or not (match := _REFERENCE.match(text, dollars[-1])):
+            return text
+        name, default = match.groups()
+        text = text.replace(match[0], environment.get(name) or default or written.get(name, ""), 1)
+    return value

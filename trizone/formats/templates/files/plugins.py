@@ -1,0 +1,96 @@
+"""What the plugins of a Serverless service do: their seeds and variables, and warnings for the rest."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, Final
+
+from trizone.formats.templates.document import listed, members
+from trizone.formats.templates.errors import TemplateError
+from trizone.formats.templates.files.dotenv import MAX_FILES, load_file
+from trizone.formats.templates.files.reading import LoadOptions, ProjectFiles
+from trizone.formats.templates.files.variables import ServerlessVariables, is_unresolved
+from trizone.formats.templates.intrinsics import UNRESOLVED
+
+_SEEDING: Final = ("serverless-dynamodb", "dynamodb")
+"""The sections in `custom` of serverless-dynamodb, and of its predecessor serverless-dynamodb-local."""
+_IN_RESOURCES: Final = "write its result into `resources`"
+_EFFECTS: Final = {
+    "additional-stacks": "deploy the resources of custom.additionalStacks as templates of their own",
+    "dotenv": "set `useDotenv: true`, or export its variables",
+    "dynamodb-seed": "load its items with `trizone table import`",
+    "dynamodb-fixtures": "load its items with `trizone table import`",
+    "ifelse": _IN_RESOURCES,
+    "dynamo": _IN_RESOURCES,  # such as auto scaling, global tables, time to live, recovery and streams
+}
+"""The remedy for a plugin that may change a table or trigger, by a part of its name."""
+_EMULATORS: Final = ("offline", "local", "client")
+_DOTENV_PLUGIN: Final = "serverless-dotenv-plugin"
+
+
+def _plugin_names(variables: ServerlessVariables) -> list[str]:
+    plugins = variables.deep("${self:plugins, null}")
+    return list(map(str, listed(members(plugins).get("modules", plugins))[:100]))
+
+
+def dotenv_variables(variables: ServerlessVariables, files: ProjectFiles, options: LoadOptions) -> dict[str, str]:
+    """Return the variables that serverless-dotenv-plugin gives to every function. Raises TemplateError."""
+    if _DOTENV_PLUGIN not in _plugin_names(variables):
+        return {}
+    settings, environment = members(variables.deep("${self:custom.dotenv, null}")), dict(variables.environment)
+    stage = environment.get("NODE_ENV") or options.parameters.get("env") or options.stage or "development"
+    usual = (f".env.{stage}.local", f".env.{stage}", *([] if stage == "test" else [".env.local"]), ".env")
+    names = listed(settings.get("path")) or [f"{settings.get('basePath') or ''}{each}" for each in usual]
+    found: dict[str, str] = {}
+    for path in filter(None, map(files.find, map(str, names[:MAX_FILES]))):
+        found |= load_file(path, environment, expands=settings.get("variableExpansion") is not False)
+    if isinstance(included := settings.get("include"), list):
+        return {name: value for name, value in found.items() if name in included}
+    return {name: value for name, value in found.items() if name not in listed(settings.get("exclude"))}
+
+
+def plugin_warnings(variables: ServerlessVariables, *, reads_dotenv: bool) -> Iterator[str]:
+    """Yield a sentence for each plugin or construct whose effect on tables or triggers is missing."""
+    for name in _plugin_names(variables):
+        remedy = next((advice for part, advice in _EFFECTS.items() if part in name), "")
+        is_replaced = name == "serverless-dynamodb" or any(part in name for part in _EMULATORS)
+        is_replaced |= reads_dotenv and name == _DOTENV_PLUGIN
+        if remedy and not is_replaced and not name.startswith("{"):
+            yield f"The plugin {name[:100]} is not run, and may change tables or triggers; {remedy}."
+    for name, construct in list(members(variables.attempt("${self:constructs}")).items())[:100]:
+        if "dynamodb" in str(members(construct).get("type")):
+            yield f"The construct {name[:100]} is a table that its plugin makes; write it into `resources`."
+
+
+def seed_section(variables: ServerlessVariables) -> dict[str, Any]:
+    """Return the settings of the plugin that has seeds, or an empty mapping. Their members are not resolved yet."""
+    sections = (members(variables.attempt(f"${{self:custom.{name}}}")) for name in _SEEDING)
+    return next((each for each in sections if each.get("seed")), {})
+
+
+def seed_files(variables: ServerlessVariables, files: ProjectFiles) -> Iterator[tuple[str, Path]]:
+    """Yield each table's name with a file of its items, for the chosen categories. Raises TemplateError."""
+    section = seed_section(variables)
+    categories = members(_known(variables.attempt(section.get("seed"))))
+    chosen = variables.attempt("${opt:seed, null}")
+    chosen = chosen or _known(variables.attempt(members(variables.attempt(section.get("start"))).get("seed")))
+    is_choice = isinstance(chosen, str) and chosen not in ("true", "false")
+    for category in map(str.strip, chosen.split(",")) if is_choice else categories:
+        if category not in categories:
+            raise TemplateError(f"There is no seed category {category}; choose among {', '.join(categories)}.")
+        for source in _known(members(_known(variables.deep(categories[category]))).get("sources")) or [None]:
+            if not isinstance(table := _known(members(_known(source)).get("table")), str):
+                raise TemplateError(f"The seed category {category} needs `sources`, each with the name of a `table`.")
+            if "source" in source or not {"sources", "rawsources"} & source.keys():
+                files.warnings.append(f"A seed of the table {table} loads only files in `sources` or `rawsources`.")
+            for name in (*listed(source.get("sources")), *listed(source.get("rawsources"))):
+                if (path := files.find(str(_known(name)).lstrip("/"))) is None:
+                    raise TemplateError(f"The seed file {name} of the table {table} does not exist.")
+                yield table, path
+
+
+def _known(value: Any) -> Any:
+    if is_unresolved(value):
+        raise TemplateError(f"The seeds cannot be read. {value[UNRESOLVED][1]}.")
+    return value

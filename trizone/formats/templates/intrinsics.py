@@ -1,0 +1,308 @@
+"""Evaluates intrinsic functions and conditions on demand, after CloudFormation's template reference."""
+
+from __future__ import annotations
+
+import base64
+import enum
+import json
+import re
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Final, Protocol
+
+from trizone.formats.templates.document import members
+from trizone.formats.templates.errors import (
+    TemplateError,
+    TemplateLimitError,
+    TemplatePath,
+    UnknownValueError,
+    WorkAllowance,
+)
+from trizone.formats.templates.parameters import as_text
+
+
+class SpecialValue(enum.Enum):
+    """What a resolved property may hold besides JSON's values."""
+
+    PENDING = "(known after deployment)"
+
+
+PENDING: Final = SpecialValue.PENDING
+UNRESOLVED: Final = "Fn::TrizoneUnresolved"  # [stand-in's name, source]: what a loader could not find
+SUBSTITUTION: Final = re.compile(r"\$\{([^${}]*)\}")
+MAX_NESTING: Final = 100
+
+_DYNAMIC: Final = re.compile(r"\{\{resolve:(ssm|ssm-secure|secretsmanager):([^{}]+)\}\}")
+
+
+def has_pending(value: object) -> bool:
+    """Whether any part of the value is known only after deployment."""
+    if isinstance(value, dict | list):
+        return any(map(has_pending, value.values() if isinstance(value, dict) else value))
+    return value is PENDING
+
+
+def function_of(value: object) -> str:
+    """The name of the intrinsic function that the value calls, if any."""
+    if isinstance(value, dict) and len(value) == 1:
+        (name,) = value
+        if name == "Ref" or name.startswith("Fn::"):
+            return str(name)
+    return ""
+
+
+class TemplateNames(Protocol):
+    """What names in a template stand for. None is `AWS::NoValue`."""
+
+    def reference(self, name: str, path: TemplatePath) -> Any: ...
+
+    def attribute(self, logical_id: str, attribute: str, path: TemplatePath) -> Any: ...
+
+    def imported(self, name: str, path: TemplatePath) -> Any: ...
+
+    def stand_in(self, name: str, source: str, path: TemplatePath) -> str: ...
+
+
+class IntrinsicEvaluator:
+    """Gives the values of a template's expressions. Each step is charged to `work`."""
+
+    def __init__(self, template: Mapping[str, Any], names: TemplateNames, work: WorkAllowance) -> None:
+        self.template, self.work = template, work
+        self.secrets_read = 0
+        self._names = names
+        self._conditions: dict[str, bool] = {}
+        self._active: list[TemplatePath] = []
+        self._depth = 0
+
+    def value(
+        self, node: Any, path: TemplatePath, rescue: Callable[[UnknownValueError, TemplatePath], Any] | None = None
+    ) -> Any:
+        """`rescue` is asked at each level above an unknown value. It gives a replacement, or raises the error."""
+        self.work.spend(path, 1, len(node) if isinstance(node, str) else 0)
+        self._depth += 1
+        name, secrets_read = function_of(node), self.secrets_read
+        try:
+            if self._depth > MAX_NESTING:
+                raise TemplateLimitError(f"References are nested more than {MAX_NESTING} levels deep.", path[:6])
+            if name == "Fn::If":
+                return self._if(node[name], (*path, name), rescue)
+            plain = self._call(name, node[name], (*path, name)) if name else self._plain(node, path, rescue)
+            return self._dynamic(plain, path) if isinstance(plain, str) and "Fn::Join" not in path else plain
+        except UnknownValueError as error:
+            if self.secrets_read > secrets_read and _is_own_name(error, name, path):
+                error = UnknownValueError("", "The name ****, made from a NoEcho value, is not known", path)
+            if rescue is None:
+                raise error from None
+            return rescue(error, path)
+        finally:
+            self._depth -= 1
+
+    def text(self, node: Any, path: TemplatePath) -> str:
+        """A string that must be known before anything is deployed."""
+        if (value := self._scalar(self.value(node, path), path)) is PENDING:
+            raise TemplateError("This value cannot depend on a resource.", path)
+        return str(value)
+
+    def condition(self, name: Any, path: TemplatePath) -> bool:
+        conditions = members(self.template.get("Conditions"))
+        if not isinstance(name, str) or name not in conditions:
+            self.work.spend(path, 1, len(str(name)))
+            raise TemplateError(f"Template format error: Unresolved dependencies [{name}] in the Conditions.", path)
+        if name not in self._conditions:
+            with self.visiting(("Conditions", name)):
+                self._conditions[name] = self._truth(conditions[name], ("Conditions", name))
+        return self._conditions[name]
+
+    @contextmanager
+    def visiting(self, path: TemplatePath) -> Iterator[None]:
+        """Refuses a definition that needs itself."""
+        if path in self._active:
+            circle = ", ".join(str(each[1]) for each in self._active[self._active.index(path) :])
+            raise TemplateError(f"Circular dependency between {str(path[0]).lower()}: [{circle}]", path)
+        if len(self._active) > MAX_NESTING // 2:
+            raise TemplateLimitError(f"More than {MAX_NESTING // 2} definitions refer to each other in a row.", path)
+        self._active.append(path)
+        try:
+            yield
+        finally:
+            self._active.pop()
+
+    def _plain(self, node: Any, path: TemplatePath, rescue: Any) -> Any:
+        if isinstance(node, list):
+            kept = [it for at, each in enumerate(node) if (it := self.value(each, (*path, at), rescue)) is not None]
+            return kept if kept or not node or rescue is None else None
+        if not isinstance(node, dict):
+            return node
+        self.work.spend(path, 0, sum(map(len, node)))
+        if "Fn::Transform" in node:
+            self._call("Fn::Transform", None, path)
+        return {key: it for key, each in node.items() if (it := self.value(each, (*path, key), rescue)) is not None}
+
+    def _dynamic(self, text: str, path: TemplatePath) -> str:
+        def replace(match: re.Match[str]) -> str:
+            return self._names.stand_in(match[2], f"{match[0]} is kept in AWS", path)
+
+        return _DYNAMIC.sub(replace, text) if "{{resolve:" in text else text
+
+    def _call(self, name: str, argument: Any, path: TemplatePath) -> Any:
+        match name:
+            case "Ref":
+                return self._names.reference(self.text(argument, path), path)
+            case "Fn::GetAtt":
+                return self._get_attribute(argument, path)
+            case "Fn::Sub":
+                return self._substitute(argument, path)
+            case "Fn::Select":
+                return self._select(argument, path)
+            case "Fn::FindInMap":
+                return self._find(argument, path)
+            case "Fn::ImportValue":
+                return self._names.imported(self.text(argument, path), path)
+            case "Fn::GetAZs":
+                region = self.text(argument or "", path) or self._names.reference("AWS::Region", path)
+                return [f"{region}{zone}" for zone in "abc"]
+            case "Fn::Equals" | "Fn::And" | "Fn::Or" | "Fn::Not":
+                return self._logic(name, argument, path)
+            case "Fn::Join" | "Fn::Split" | "Fn::Base64" | "Fn::Length" | "Fn::ToJsonString":
+                value = self.value(argument, path)
+                if name == "Fn::Length" and isinstance(value, list):
+                    return len(value)
+                return PENDING if has_pending(value) else self._compute(name, value, path)
+            case "Fn::Transform":
+                raise UnknownValueError("", "Fn::Transform is not run here; write its result into the template", path)
+        if name == UNRESOLVED:
+            stand_in, source = _arguments(argument, 2, "a name and a source", path)
+            raise UnknownValueError(str(stand_in), str(source), path[:-1])
+        raise UnknownValueError("", f"{name} is not a function that is known here", path)
+
+    def _compute(self, name: str, value: Any, path: TemplatePath) -> Any:
+        match name, value:
+            case "Fn::Join", [str(delimiter), list(items)]:
+                self.work.spend(path, len(items), len(delimiter) * len(items))
+                return delimiter.join(self._scalar(each, path) for each in items)
+            case "Fn::Split", [str(delimiter), str() | int() as text] if delimiter:
+                self.work.spend(path, as_text(text).count(delimiter))
+                return as_text(text).split(delimiter)
+            case "Fn::Base64", _:
+                return base64.b64encode(self._scalar(value, path).encode()).decode()
+            case "Fn::ToJsonString", dict() | list():
+                return self._scalar(json.dumps(value, separators=(",", ":"), ensure_ascii=False), path)
+        wanted = {"Fn::Join": "a delimiter and a list", "Fn::Split": "a delimiter and a string"}.get(name, "a list")
+        raise TemplateError(f"{name} takes {wanted}.", path)
+
+    def _scalar(self, value: Any, path: TemplatePath) -> Any:
+        if value is None or isinstance(value, dict | list):
+            kind = "nothing" if value is None else "a list" if isinstance(value, list) else "a mapping"
+            raise TemplateError(f"A string is needed here, but the value is {kind}.", path)
+        if value is PENDING:
+            return value
+        self.work.spend(path, 0, len(text := as_text(value)))
+        return text
+
+    def _if(self, argument: Any, path: TemplatePath, rescue: Any) -> Any:
+        name, *_ = _arguments(argument, 3, "a condition's name and two values", path)
+        branch = 1 if self.condition(name, path) else 2
+        return self.value(argument[branch], (*path, branch), rescue)
+
+    def _get_attribute(self, argument: Any, path: TemplatePath) -> Any:
+        parts = argument if isinstance(argument, list) else [argument]
+        logical_id, _, attribute = ".".join(self.text(each, path) for each in parts).partition(".")
+        if not attribute:
+            raise TemplateError("Fn::GetAtt takes a resource and an attribute.", path)
+        return self._names.attribute(logical_id, attribute, path)
+
+    def _substitute(self, argument: Any, path: TemplatePath) -> Any:
+        match argument:
+            case str(text) | [str(text)]:
+                variables: dict[str, Any] = {}
+            case [str(text), dict(variables)]:
+                pass
+            case _ if (
+                function_of(unresolved := argument[0] if isinstance(argument, list) and argument else argument)
+                == UNRESOLVED
+            ):
+                return self.value(unresolved, path)
+            case _:
+                raise TemplateError("Fn::Sub takes a string, or a string and a mapping of variables.", path)
+        parts: list[Any] = SUBSTITUTION.split(text)
+        self.work.spend(path, len(parts), len(text))
+        for at in range(1, len(parts), 2):
+            name = parts[at].strip()
+            if name.startswith("!"):
+                value = f"${{{parts[at].replace('!', '', 1)}}}"
+            elif name in variables:
+                value = self.value(variables[name], (*path, 1, name))
+            else:
+                value = self._get_attribute(name, path) if "." in name else self._names.reference(name, path)
+            parts[at] = self._scalar("" if value is None else value, path)
+        return PENDING if PENDING in parts else "".join(parts)
+
+    def _select(self, argument: Any, path: TemplatePath) -> Any:
+        """Of a written list, only the chosen item is evaluated."""
+        index, items = _arguments(argument, 2, "an index and a list", path)
+        index, written = self.text(index, (*path, 0)), isinstance(items, list)
+        if not written and (items := self.value(items, (*path, 1))) is PENDING:
+            return PENDING
+        if not isinstance(items, list) or not re.fullmatch("[0-9]{1,9}", index):
+            raise TemplateError("Fn::Select takes an index and a list.", path)
+        if int(index) >= len(items):
+            raise TemplateError(f"Fn::Select cannot select nonexistent value at index {index}.", path)
+        return self.value(items[int(index)], (*path, 1, int(index))) if written else items[int(index)]
+
+    def _find(self, argument: Any, path: TemplatePath) -> Any:
+        has_default = isinstance(argument, list) and len(argument) == 4 and "DefaultValue" in members(argument[3])
+        keys = _arguments(argument[:3] if has_default else argument, 3, "a mapping's name and two keys", path)
+        keys = [self.text(each, (*path, at)) for at, each in enumerate(keys)]
+        found = self.template.get("Mappings")
+        for key in keys:
+            if key not in members(found) and {"Fn::Transform", UNRESOLVED} & members(found).keys():
+                self.value(found, path)
+            found = members(found).get(key)
+        if found is not None:
+            with self.visiting(("Mappings", *keys)):
+                return self.value(found, ("Mappings", *keys))
+        if has_default:
+            return self.value(argument[3]["DefaultValue"], (*path, 3, "DefaultValue"))
+        name = "::".join(keys)  # often keyed by real accounts and regions
+        return self._names.stand_in(name, f"Template error: Unable to get mapping for {name}", path)
+
+    def _truth(self, node: Any, path: TemplatePath) -> bool:
+        if isinstance(node, dict) and list(node) == ["Condition"]:
+            self.work.spend(path)
+            return self.condition(node["Condition"], path)
+        if (text := self.text(node, path).lower()) not in ("true", "false"):
+            raise TemplateError("A condition must be true or false.", path)
+        return text == "true"
+
+    def _logic(self, name: str, argument: Any, path: TemplatePath) -> bool:
+        if name == "Fn::Equals":
+            _arguments(argument, 2, "two values", path)
+            left, right = (self.value(each, (*path, at)) for at, each in enumerate(argument))
+            if has_pending([left, right]):
+                raise TemplateError("A condition cannot depend on a resource.", path)
+            return as_text("" if left is None else left) == as_text("" if right is None else right)
+        if name == "Fn::Not":
+            return not self._truth(_arguments(argument, 1, "one condition", path)[0], (*path, 0))
+        if not isinstance(argument, list) or not argument:
+            raise TemplateError(f"{name} takes a list of conditions.", path)
+        decisive, unknown = name == "Fn::Or", None
+        for at, each in enumerate(argument):
+            try:
+                if self._truth(each, (*path, at)) == decisive:
+                    return decisive
+            except UnknownValueError as error:  # a later one may still decide
+                unknown = unknown or error
+        if unknown:
+            raise unknown
+        return not decisive
+
+
+def _is_own_name(error: UnknownValueError, function: str, path: TemplatePath) -> bool:
+    """Whether the call at `path` computed the name that is unknown. Those in a Fn::Sub are written out."""
+    return error.path == path or (function != "Fn::Sub" and error.path == (*path, function))
+
+
+def _arguments(argument: Any, count: int, wanted: str, path: TemplatePath) -> list[Any]:
+    if not isinstance(argument, list) or len(argument) != count:
+        raise TemplateError(f"{path[-1]} takes a list of {wanted}.", path)
+    return argument

@@ -1,0 +1,79 @@
+"""The types of resources that mean something here, and the marks that loading leaves on them."""
+
+from __future__ import annotations
+
+import re
+from difflib import get_close_matches
+from functools import lru_cache
+from typing import Any, Final
+
+from trizone.formats.templates.document import members
+
+TABLE: Final = "AWS::DynamoDB::Table"
+GLOBAL_TABLE: Final = "AWS::DynamoDB::GlobalTable"
+REPLICA: Final = "Custom::DynamoDBReplica"
+TARGET: Final = "AWS::ApplicationAutoScaling::ScalableTarget"
+POLICY: Final = "AWS::ApplicationAutoScaling::ScalingPolicy"
+MAPPING: Final = "AWS::Lambda::EventSourceMapping"
+SUPPORTED: Final = (TABLE, GLOBAL_TABLE, REPLICA, TARGET, POLICY, MAPPING)
+
+SIMPLE_TABLE: Final = "AWS::Serverless::SimpleTable"
+SAM_FUNCTION: Final = "AWS::Serverless::Function"
+FUNCTION: Final = "AWS::Lambda::Function"
+FUNCTIONS: Final = (FUNCTION, SAM_FUNCTION)
+ALIAS: Final = "AWS::Lambda::Alias"
+VERSION: Final = "AWS::Lambda::Version"
+NESTED_STACKS: Final = ("AWS::CloudFormation::Stack", "AWS::Serverless::Application")
+AMPLIFY_TABLES: Final = ("Custom::AmplifyDynamoDBTable", "Custom::ImportedAmplifyDynamoDBTable")
+ALL_TABLES: Final = (TABLE, GLOBAL_TABLE, SIMPLE_TABLE, *AMPLIFY_TABLES)
+PIPE: Final = "AWS::Pipes::Pipe"
+REPLICA_PROVIDER: Final = "dynamodbReplicaProvider"
+"""In the logical id of CDK's nested stack for the type REPLICA. It has only functions."""
+DATA_SUFFIXES: Final = (".yml", ".yaml", ".json", ".template")
+
+PATH: Final = "trizone:path"
+"""In the Metadata of a nested resource, and in a nested export: its own name after those of the stacks around it."""
+FOLDER: Final = "trizone:folder"
+"""In the Metadata of a nested resource: its template's folder, from that of the top template."""
+WRITTEN_TYPE: Final = "trizone:type"
+"""In the Metadata of one of Amplify's tables."""
+UNREAD: Final = "trizone:unread"
+"""In the Metadata of a nested stack: why it was not read, or "" if the user does without it."""
+
+# What a resource may have besides its type, in CloudFormation or SAM.
+ATTRIBUTES: Final = frozenset({
+    "Properties", "Condition", "DependsOn", "DeletionPolicy", "UpdateReplacePolicy", "Metadata", "CreationPolicy",
+    "UpdatePolicy", "Description", "Version", "Connectors", "IgnoreGlobals",
+})  # fmt: skip
+
+_SPELLINGS: Final = {each.lower(): each for each in (*SUPPORTED, SIMPLE_TABLE)}
+_TABLES: Final = [each.lower() for each in (TABLE, GLOBAL_TABLE, SIMPLE_TABLE)]
+
+
+def origin(resource: object) -> dict[str, Any]:
+    """Return the marks of a resource from a nested stack or from Amplify. Others have none."""
+    metadata = members(members(resource).get("Metadata"))
+    return {key: metadata[key] for key in (PATH, FOLDER, WRITTEN_TYPE) if key in metadata}
+
+
+def nested_prefix(logical_id: str) -> str:
+    """Return how the logical ids of a nested stack's resources begin: with its own, less what CDK appends."""
+    if suffix := re.search("NestedStackResource[0-9A-F]{8}$", logical_id[:256]):
+        path = logical_id[: suffix.start()]  # SCOPE NAME NestedStack NAME, where NAME may have that word too
+        for word in re.finditer("NestedStack(?=.)", path):
+            if path[: word.start()].endswith(path[word.end() :]):
+                return path[: word.start()]
+    return logical_id
+
+
+def touches_tables(resource: dict[str, Any]) -> bool:
+    """Return whether a custom resource appears to make, change or fill a table."""
+    text = f"{resource.get('Type')} {resource.get('Properties')}"
+    return bool(re.search(r"(?i)dynamo|keyschema|'table(name|arn)?'", text))
+
+
+@lru_cache(maxsize=256)
+def misspelt(kind: str) -> str | None:
+    """The type that an unsupported one stands for. Skipped, a misspelt table would be deleted by an update."""
+    text = kind.lower().strip(" .")
+    return _SPELLINGS.get(next(iter(get_close_matches(text, _TABLES, 1, 0.9)), text))

@@ -1,0 +1,491 @@
+"""A template with its parameters: the resources to deploy, their properties, and what is skipped."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
+
+from trizone.formats.templates import kinds
+from trizone.formats.templates.amplify import expand_amplify
+from trizone.formats.templates.dependencies import ordered_dependencies, referred
+from trizone.formats.templates.document import LinedDict, TemplateDocument, listed, members, parse
+from trizone.formats.templates.errors import (
+    TemplateError,
+    TemplateLimitError,
+    TemplatePath,
+    UnknownValueError,
+    WorkAllowance,
+)
+from trizone.formats.templates.intrinsics import PENDING, UNRESOLVED, function_of, has_pending
+from trizone.formats.templates.loops import LOOP, LoopExpander
+from trizone.formats.templates.names import Deployed, Exports, LocalTables, StackNames, StackScope, all_pending
+from trizone.formats.templates.parameters import as_text
+from trizone.formats.templates.policies import may_deny, without_emptied
+from trizone.formats.templates.sam import expand_sam
+from trizone.formats.templates.skipping import skipped_effect
+
+__all__ = [
+    "PENDING", "Deployed", "SkippedResource", "StackScope", "StackTemplate", "TemplateError", "TemplateOutput",
+    "TemplateResource", "all_pending", "check_plain_mappings", "has_pending", "parse", "transforms",
+]  # fmt: skip
+
+MAX_RESOURCES: Final = 2_000  # CloudFormation allows 500, but Serverless plugins split larger services
+MAX_WARNINGS: Final = 200
+LANGUAGE_EXTENSIONS: Final = "AWS::LanguageExtensions"
+
+_SECTIONS: Final = (
+    "AWSTemplateFormatVersion", "Description", "Metadata", "Transform", "Globals", "Hooks", "Rules", "Parameters",
+    "Mappings", "Conditions", "Resources", "Outputs",
+)  # fmt: skip
+_HARMLESS_TRANSFORMS: Final = ("AWS::SecretsManager-", "AWS::CodeDeployBlueGreen")
+_POLICIES: Final = {
+    "DeletionPolicy": ("Delete", "Retain", "RetainExceptOnCreate"),
+    "UpdateReplacePolicy": ("Delete", "Retain"),
+}
+_OPTIONAL: Final = (
+    "Tags", "DestinationConfig", "KmsKeyArn", "ImportSourceSpecification", "KinesisStreamSpecification",
+)  # fmt: skip
+
+
+class TemplateResource(NamedTuple):
+    logical_id: str
+    type: str
+    depends_on: tuple[str, ...]
+    deletion_policy: str
+    update_replace_policy: str
+
+
+class SkippedResource(NamedTuple):
+    logical_id: str
+    type: str
+    note: str = ""
+
+
+class TemplateOutput(NamedTuple):
+    key: str
+    value: Any
+    description: str
+    export_name: str
+
+
+def transforms(document: TemplateDocument) -> list[str]:
+    """The names in `Transform`."""
+    declared = listed(members(document.data).get("Transform"))
+    return [as_text(each.get("Name") if isinstance(each, dict) else each) for each in declared]
+
+
+def foreign_transforms(document: TemplateDocument) -> list[str]:
+    """Return those that are not run here, and may make or change tables."""
+    known = (LANGUAGE_EXTENSIONS, "AWS::Serverless-", *_HARMLESS_TRANSFORMS)
+    return [name for name in transforms(document) if not name.startswith(known)]
+
+
+def check_plain_mappings(document: TemplateDocument) -> None:
+    """Raise TemplateError for a function in `Mappings`, which CloudFormation does not evaluate."""
+    mappings = {} if LANGUAGE_EXTENSIONS in transforms(document) else members(members(document.data).get("Mappings"))
+    for name, mapping in mappings.items():
+        for key, entry in members(mapping).items():
+            values = (each for value in members(entry).values() for each in listed(value))
+            if key != "Fn::Transform" and any(
+                function_of(each) not in ("", "Fn::Transform", UNRESOLVED) for each in values
+            ):
+                reason = "Template format error: Every Mappings attribute must be a String or a List."
+                raise document.locate(TemplateError(reason, ("Mappings", name, key)))
+
+
+class StackTemplate:
+    """Creating it tries every supported resource, so a value that is missing fails before anything is deployed.
+
+    `omitted_denials` says, by logical id, which unknown value has left out something that may be a Deny or part of one.
+    A resource of a nested stack or of Amplify is skipped instead, with a warning, as it is if its table exists outside
+    the stack. `withheld` has the reasons for those, and `unread` for nested stacks without a template.
+    `unresolved_triggers` has those for the mappings that are skipped for an unknown value.
+    """
+
+    def __init__(
+        self,
+        document: TemplateDocument,
+        scope: StackScope,
+        parameters: Mapping[str, str] | None = None,
+        exports: Exports = lambda _name: None,
+        tables: LocalTables = lambda _name: None,
+    ) -> None:
+        self.scope, self._document, self._tables = scope, document, tables
+        self.withheld: dict[str, str] = {}
+        self.unread: dict[str, str] = {}
+        self.unresolved_triggers: dict[str, str] = {}
+        self._warnings = dict.fromkeys(document.warnings)
+        self._notes: dict[str, str | None] = {}
+        self.omitted_denials: dict[str, str] = {}
+        self._cut_policies: set[str] = set()  # the logical ids of the tables whose policies have lost a part
+        self._names = names = StackNames(document, scope, parameters or {}, exports, self._is_supported)
+        self._evaluator = names.evaluator
+        with self._reading(all_pending):
+            self._check_sections()
+            for name in names.declared:
+                if name in names.given and not names.declared[name].from_ssm:
+                    names.reference(name, ())
+            self._expand()
+            supported = dict.fromkeys(name for name in names.resources if self._is_supported(name))
+            for name in supported:
+                self._properties(name)
+            self.resources = {
+                name: TemplateResource(name, self._type(name), needs, *(self._policy(name, key) for key in _POLICIES))
+                for name, needs in ordered_dependencies(names, supported).items()
+            }
+            self.skipped = list(self._skipped())
+        self.outputs(all_pending)
+        self.description = as_text(document.data.get("Description") or "")
+        values = {name: names.given.get(name, each.default) for name, each in names.declared.items()}
+        self.parameter_values = {name: value for name, value in values.items() if value is not None}
+        self.missing = [name for name, value in values.items() if value is None]
+        self.unused = sorted(names.given.keys() - names.declared.keys() - names.stood_in)
+        self.imports = sorted(names.imports)
+
+    @property
+    def has_amplify_tables(self) -> bool:
+        """Whether any of `resources` was written as one of Amplify's tables."""
+        return any(kinds.WRITTEN_TYPE in kinds.origin(self._names.resources[name]) for name in self.resources)
+
+    @property
+    def processed(self) -> dict[str, Any]:
+        return members(self._document.data)
+
+    @property
+    def warnings(self) -> list[str]:
+        return list(self._warnings)
+
+    def is_nested(self, logical_id: str) -> bool:
+        """Return whether the resource comes from a nested stack or from Amplify."""
+        return bool(kinds.origin(self._names.resources.get(logical_id)))
+
+    def skip(self, logical_id: str, note: str) -> None:
+        """Skip one of `resources` after all, with a warning."""
+        self._notes[logical_id] = note
+        self.skipped.append(SkippedResource(logical_id, self.resources.pop(logical_id).type, note))
+        self._warn(f"The resource is skipped. {note}", ("Resources", logical_id))
+
+    def properties(self, logical_id: str, deployed: Deployed) -> dict[str, Any]:
+        with self._reading(deployed):
+            return self._properties(logical_id)
+
+    def value(self, node: Any, path: TemplatePath, deployed: Deployed) -> Any:
+        """Of any expression, such as a function's environment variable."""
+        with self._reading(deployed):
+            return self._evaluator.value(node, path)
+
+    def outputs(self, deployed: Deployed) -> tuple[list[TemplateOutput], dict[str, str]]:
+        """Those that are known, and for each other one the reason."""
+        known, left_out = [], {}
+        with self._reading(deployed):
+            for key, output in members(self.processed.get("Outputs")).items():
+                try:
+                    known += self._output(key, output)
+                except UnknownValueError as error:
+                    if kinds.PATH not in members(output):
+                        left_out[key] = error.source
+        return known, left_out
+
+    def error(self, reason: str, logical_id: str, *path: str | int) -> TemplateError:
+        """`path` starts inside the resource's properties."""
+        return self._document.locate(
+            TemplateError(reason, ("Resources", logical_id, *(path and ("Properties", *path))))
+        )
+
+    @contextmanager
+    def _reading(self, deployed: Deployed) -> Iterator[None]:
+        self._names.deployed, self._evaluator.work = deployed, WorkAllowance()
+        try:
+            yield
+        except TemplateError as error:
+            self._document.locate(error)
+            raise
+        except RecursionError:
+            raise self._document.locate(TemplateLimitError("The template's references nest too deeply.")) from None
+
+    def _warn(self, reason: str, path: TemplatePath) -> None:
+        if len(self._warnings) < MAX_WARNINGS:
+            self._warnings[str(self._document.locate(TemplateError(reason, path)))] = None
+
+    def _check_sections(self) -> None:
+        data = self._document.data
+        if not isinstance(data, dict):
+            raise TemplateError("Template format error: unsupported structure.")
+        for section in ("Resources", "Parameters", "Conditions", "Mappings", "Outputs"):
+            if not isinstance(data.get(section) or {}, dict):
+                raise TemplateError(f"Template format error: {section} must be a mapping.", (section,))
+        if not data.get("Resources"):
+            raise TemplateError("Template format error: At least one Resources member must be defined.")
+        if odd := [section for section in data if section not in _SECTIONS]:
+            raise TemplateError(f"Invalid template property or properties [{', '.join(odd[:20])}]", (odd[0],))
+
+    def _pass_over(self, macro: str, path: TemplatePath) -> None:
+        """An update deletes the tables that it does not see, so this takes the user's word."""
+        if self._names.given.get(macro) != "":
+            advice = f"write its result into the template, or give the parameter {macro} an empty value to do without"
+            raise TemplateError(f"The transform {macro} is not run, and may make or change tables; {advice}.", path)
+        self._names.stood_in.add(macro)
+        self._warn(f"The transform {macro} is not run.", path)
+
+    def _expand(self) -> None:
+        data, declared = LinedDict(self._document.data), transforms(self._document)
+        self._evaluator.template = data
+        for name in foreign_transforms(self._document):
+            self._pass_over(name, ("Transform",))
+        if LANGUAGE_EXTENSIONS in declared:
+            loops = LoopExpander(self._evaluator)
+            for section in ("Conditions", "Resources", "Outputs"):
+                data[section] = loops.expand(data.get(section) or {}, (section,), {})
+            for error in loops.passed_over:
+                self._warn(f"The loop is left out. {error.reason}", error.path)
+            self._notes.clear()
+        self._evaluator.template = data = expand_sam(data, self._evaluator.work)
+        if len(data["Resources"]) > MAX_RESOURCES:
+            raise TemplateLimitError(f"The template has more than {MAX_RESOURCES:,} resources.", ("Resources",))
+        expand_amplify(data["Resources"])
+        self._document = replace(self._document, data=data)
+
+    def _type(self, logical_id: str) -> str:
+        resource, path = self._names.resources[logical_id], ("Resources", logical_id)
+        if logical_id.startswith(LOOP):
+            raise TemplateError(f"Fn::ForEach needs the transform {LANGUAGE_EXTENSIONS}.", path)
+        if logical_id == "Fn::Transform" or function_of(resource) == "Fn::Transform":
+            return "Fn::Transform"
+        if function_of(resource) == UNRESOLVED:
+            self._evaluator.value(resource, path)
+        if not isinstance(kind := members(resource).get("Type"), str):
+            raise TemplateError("Template format error: Every Resources object must contain a Type member.", path)
+        return kind
+
+    def _is_supported(self, logical_id: str) -> bool:
+        if logical_id not in self._notes:
+            with self._evaluator.visiting(("Resources", logical_id)):
+                self._notes[logical_id] = self._reason_to_skip(logical_id)
+        return self._notes[logical_id] is None
+
+    def _reason_to_skip(self, logical_id: str) -> str | None:
+        kind, names = self._type(logical_id), self._names
+        resource, path = names.resources[logical_id], ("Resources", logical_id)
+        if kind == "Fn::Transform":
+            call = members(resource if logical_id == kind else resource[kind])
+            self._pass_over(as_text(call.get("Name", kind)), path)
+            return ""
+        for key in (key for key in resource if key != "Type" and key not in kinds.ATTRIBUTES):
+            if kind in kinds.SUPPORTED or "Type" in members(resource[key]):  # such as a table indented too far
+                raise TemplateError(f"Invalid template resource property '{key}'", (*path, key))
+        if kind in kinds.NESTED_STACKS:
+            return self._note_nested_stack(logical_id)
+        if kind not in kinds.SUPPORTED:
+            if meant := kinds.misspelt(kind[:100]):
+                reason = f"Template format error: Unrecognized resource types: [{kind}]; write {meant}."
+                raise TemplateError(reason, ("Resources", logical_id, "Type"))
+            if (note := skipped_effect(names, logical_id)) and self._may_exist(logical_id):
+                self._warn(note, path)
+            return note
+        if not re.fullmatch("[A-Za-z0-9]{1,255}", logical_id):
+            reason = f"Template format error: Resource name {logical_id} is non alphanumeric."
+            raise TemplateError(reason, ("Resources", logical_id))
+        if kind == kinds.MAPPING:
+            return self._reason_to_skip_mapping(logical_id)
+        if kind in (kinds.TARGET, kinds.POLICY) and not self._scales_a_table(logical_id):
+            return ""
+        if kinds.origin(resource):
+            return self._reason_to_withhold(logical_id)
+        return None if names.exists(logical_id) else ""
+
+    def _note_nested_stack(self, logical_id: str) -> str:
+        metadata = members(self._names.resources[logical_id].get("Metadata"))
+        reason = metadata.get(kinds.UNREAD, "Only `trizone stack deploy` can send its template.")
+        if not reason or kinds.REPLICA_PROVIDER in logical_id or not self._may_exist(logical_id):
+            return ""
+        advice = f"Give the parameter {logical_id} the path of its file, or an empty value to do without it."
+        self.unread[logical_id] = note = f"The nested stack is not read. {reason} {advice}"
+        self._warn(note, ("Resources", logical_id))
+        return note
+
+    def _reason_to_withhold(self, logical_id: str) -> str | None:
+        try:
+            if not self._names.exists(logical_id):
+                return ""
+            name = self._properties(logical_id).get("TableName")
+            existing = self._tables(name) if isinstance(name, str) and self._type(logical_id) != kinds.REPLICA else None
+            if existing is None or not existing.is_foreign:
+                return None
+            self._names.foreign_tables[logical_id] = (str(name), existing)
+            note = f"The table {name} exists outside this stack; if no other stack owns it, deploy with --adopt-tables."
+        except UnknownValueError as error:
+            note = error.reason
+        self.withheld[logical_id] = note
+        self._warn(f"The resource is skipped. {note}", ("Resources", logical_id))
+        return note
+
+    def _refers_to(self, logical_id: str, member: str) -> list[str]:
+        node = members(self._names.resources[logical_id].get("Properties")).get(member)
+        found = (each.partition(".")[0] for each in referred(self._names, node))
+        return [each for each in found if each in self._names.resources]
+
+    def _scales_a_table(self, logical_id: str) -> bool:
+        if targets := self._refers_to(logical_id, "ScalingTargetId"):
+            return any(self._type(each) == kinds.TARGET and self._is_supported(each) for each in targets)
+        try:
+            named = self._names.member(logical_id, "ServiceNamespace") or self._names.member(
+                logical_id, "ScalingTargetId"
+            )
+        except UnknownValueError as error:
+            self._warn(f"The resource is skipped. {error.reason}", error.path)
+            return False
+        return named is None or str(named).endswith("dynamodb")
+
+    def _reason_to_skip_mapping(self, logical_id: str) -> str | None:
+        """A trigger that cannot work here does not keep the tables from being made."""
+        if (table := self._names.given.get(choice := f"{logical_id}.Table")) is not None:
+            self._names.stood_in.add(choice)
+            self._redirect(logical_id, table)
+        sources = [self._type(each) for each in self._refers_to(logical_id, "EventSourceArn")]
+        if (
+            sources
+            and not {kinds.TABLE, kinds.GLOBAL_TABLE, *kinds.NESTED_STACKS} & set(sources)
+            and all(each.startswith("AWS::") for each in sources)
+        ):
+            return ""
+        try:
+            if not self._names.exists(logical_id):
+                return ""
+            source = self._names.member(logical_id, "EventSourceArn")
+            if source is not PENDING and ":dynamodb:" not in str(source):
+                return ""
+            if source is PENDING or re.match(
+                re.escape(self.scope.arn("dynamodb", "table/")) + "[^/]+/stream/", str(source)
+            ):
+                self._properties(logical_id)
+                return None
+            name = str(source).partition("table/")[2].partition("/")[0]
+            note = "Its source is not a stream of this region and account."
+            note += f" To use the local table of that name, give the parameter {choice}={name}." if name else ""
+        except UnknownValueError as error:
+            note = error.reason
+            if "EventSourceArn" in error.path:
+                note += f" Or name a local table in the parameter {choice}."
+            self.unresolved_triggers[logical_id] = note
+        self._warn(f"The trigger is skipped. {note}", ("Resources", logical_id))
+        return note
+
+    def _redirect(self, logical_id: str, table: str) -> None:
+        """Put a trigger on the stream of the table with this name, in the template or else in the cluster."""
+        names, source = self._names, None
+        for name, resource in names.resources.items():
+            if members(resource).get("Type") in (kinds.TABLE, kinds.GLOBAL_TABLE) and self._is_supported(name):
+                source = {"Fn::GetAtt": [name, "StreamArn"]} if names.member(name, "TableName") == table else source
+        existing = self._tables(table)
+        if not (arn := source or (existing and existing.stream_arn)):
+            raise TemplateError(f"There is no table {table} with a stream.", ("Resources", logical_id))
+        names.resources[logical_id] = resource = LinedDict(names.resources[logical_id])
+        resource["Properties"] = LinedDict(members(resource.get("Properties")))
+        resource["Properties"]["EventSourceArn"] = arn
+
+    def _may_exist(self, logical_id: str) -> bool:
+        try:
+            return self._names.exists(logical_id)
+        except UnknownValueError:
+            return True
+
+    def _skipped(self) -> Iterator[SkippedResource]:
+        for name, note in ((name, self._notes[name]) for name in self._names.resources):
+            if note is not None and self._may_exist(name):
+                yield SkippedResource(name, self._type(name), note)
+
+    def _policy(self, logical_id: str, key: str) -> str:
+        path, written = ("Resources", logical_id, key), self._names.resources[logical_id].get(key, "Delete")
+        if (policy := self._evaluator.value(written, path)) is None and written is not None:  # AWS::NoValue
+            return "Delete"
+        if policy not in _POLICIES[key]:
+            raise TemplateError(f"{key} must be one of {', '.join(_POLICIES[key])}.", path)
+        return str(policy)
+
+    def _properties(self, logical_id: str) -> dict[str, Any]:
+        path, written = (
+            ("Resources", logical_id, "Properties"),
+            self._names.resources[logical_id].get("Properties") or {},
+        )
+        if self._type(logical_id) == kinds.REPLICA and isinstance(written, dict):
+            written = {key: value for key, value in written.items() if key != "ServiceToken"}
+        for key in (key for key, value in members(written).items() if value is None):
+            self._warn("This has no value, so it is left out.", (*path, key))
+        try:
+            properties = self._evaluator.value(written, path, self._rescue)
+        except TemplateError as error:
+            if not error.logical_id:  # in a condition, mapping or parameter
+                error.reason += f" The resource {logical_id} needs it."
+            raise
+        if not isinstance(properties, dict):
+            raise TemplateError("Properties must be a mapping.", path)
+        while self._names.placeholders:
+            place, warning = self._names.placeholders.popitem()
+            self._warn(warning, place)
+        return dict(without_emptied(properties)) if logical_id in self._cut_policies else properties
+
+    def _rescue(self, error: UnknownValueError, path: TemplatePath) -> Any:
+        """Replace or drop what a local table can do without. Of a policy, as little as possible is dropped."""
+        steps = [step for at, step in enumerate(path) if "Fn::If" not in path[at - 1 : at + 1]]
+        label = re.sub("[^A-Za-z0-9_-]+", "-", error.name.removesuffix(".Arn")).strip("-")[:64] or "unknown"
+        placeholder: str | None
+        match steps[3:]:
+            case [*_, "SSESpecification", "KMSMasterKeyId"]:
+                placeholder = f"alias/{label}"
+            case ["RoleARN"]:
+                placeholder = self.scope.arn("iam", f"role/{label}")
+            case [*_, "KinesisStreamSpecification", "StreamArn"]:
+                placeholder = self.scope.arn("kinesis", f"stream/{self._stream_name(error.name) or label}")
+            case [*_, "Tags", int()]:
+                placeholder = None
+            case (
+                [*_, "Principal", "AWS" | "Service", int()]
+                | [*_, "Statement", int(), "Resource", int()]
+                | [*_, "PolicyDocument", "Statement", int()]
+                | [*_, "ResourcePolicy"]
+            ):
+                placeholder = None
+                self._cut_policies.add(logical_id := str(path[1]))
+                if may_deny(self._names.resources, path):
+                    self.omitted_denials[logical_id] = error.reason
+            case [*_, str(name)] if name in _OPTIONAL:
+                placeholder = None
+            case _:
+                raise error
+        outcome = f"The placeholder {placeholder} is used." if placeholder else "This is left out."
+        self._warn(f"{outcome} {error.reason}", path)
+        return placeholder
+
+    def _stream_name(self, reference: str) -> str:
+        logical_id = reference.partition(".")[0]
+        try:
+            name = self._names.member(logical_id, "Name") if logical_id in self._names.resources else None
+        except UnknownValueError:
+            return ""
+        return name if isinstance(name, str) else ""
+
+    def _output(self, key: str, output: Any) -> list[TemplateOutput]:
+        path, evaluator = ("Outputs", key), self._evaluator
+        if key == "Fn::Transform" or function_of(output):
+            evaluator.value({key: output}, path[:1])
+        if members(output).get("Value") is None:
+            raise TemplateError("Template format error: Every Outputs member must contain a Value object.", path)
+        if "Condition" in output and not evaluator.condition(output["Condition"], (*path, "Condition")):
+            return []
+        if (value := evaluator.value(output["Value"], (*path, "Value"))) is None:
+            return []
+        if isinstance(value, dict | list):
+            raise UnknownValueError("", "Its value is not a string", path)
+        export = members(evaluator.value(output.get("Export"), (*path, "Export"))).get("Name", "")
+        if kinds.PATH in output and self._names.exports(as_text(export)) is not None:
+            return []  # the nested template has been deployed as a stack of its own
+        value, export = (each if each is PENDING else as_text(each) for each in (value, export))
+        description = output.get("Description")
+        return [
+            TemplateOutput(
+                key, value, description if isinstance(description, str) else "", "" if export is PENDING else export
+            )
+        ]

@@ -1,0 +1,122 @@
+"""Restores what sends a table's changes out of the cluster, so that none of it sends anything until it is enabled.
+
+Event source mappings and Kinesis destinations are stored as disabled from the start. Replicas are only listed.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Mapping
+from functools import partial
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from trizone.cluster.catalog.mappings import MAPPINGS, check_room
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.table import KinesisDestination, Table
+from trizone.dynamo.triggers.mappings import EventSourceMapping
+from trizone.operator_tools.backup.identifiers import Translation, streams_in
+from trizone.operator_tools.backup.listing import AwsCommands, RestoreListing
+from trizone.operator_tools.backup.rows import RelayedRows
+from trizone.router.tables.replicas import is_replica, others
+from trizone.router.triggers.progress_table import ProgressTable
+
+DISABLED_BY_RESTORE: Final = "A cluster restore has disabled it; enable it to send changes again"
+
+
+def disabled_destinations(table: Table, translation: Translation) -> tuple[KinesisDestination, ...]:
+    """Return the table's Kinesis destinations for its restored definition."""
+    off = (
+        replace(each, status="DISABLED", description=DISABLED_BY_RESTORE, stream=None) if each.stream else each
+        for each in table.destinations
+    )
+    return tuple(replace(each, stream_arn=translation.apply(each.stream_arn)) for each in off)
+
+
+def list_destination(former: Table, restored: Table, listing: RestoreListing, aws: AwsCommands) -> None:
+    """List the Kinesis destination that the table had, unless it has been changed since the restore."""
+    last = restored.destinations[-1] if former.destination and restored.destinations else None
+    if last is not None and last.description == DISABLED_BY_RESTORE:
+        words = ["enable-kinesis-streaming-destination", "--table-name", restored.name, "--stream-arn", last.stream_arn]
+        if last.precision:
+            words += ["--enable-kinesis-streaming-configuration"]
+            words += [f"ApproximateCreationDateTimePrecision={last.precision}"]
+        name = f"{last.stream_arn} of {restored.name}"
+        listing.add("Kinesis destination", name, "disabled", "disabled; to enable it:", aws.line("dynamodb", *words))
+
+
+def list_replicas(former: Table, restored: Table, listing: RestoreListing, aws: AwsCommands) -> None:
+    """List the replicas in other regions that the table had, and does not have here."""
+    for region in (each.region for each in others(former) if is_replica(former, each.region)):
+        if region == aws.region or is_replica(restored, region):
+            continue
+        name = f"{region} of {restored.name}"
+        if former.journal is not None:
+            detail = "left out; only an empty table can become strongly consistent, so copy the items into a new one"
+            listing.add("replica", name, "left out", detail)
+            continue
+        updates = msgspec.json.encode([{"Create": {"RegionName": region}}]).decode()
+        command = aws.line("dynamodb", "update-table", "--table-name", restored.name, "--replica-updates", updates)
+        listing.add("replica", name, "left out", "left out; once that region has no such table, add it:", command)
+
+
+class MappingRestore:
+    """Adds mappings to the `restored` tables, which are by name. It notes each new UUID in the `translation`."""
+
+    def __init__(self, rows: RelayedRows, restored: Mapping[str, Table], translation: Translation) -> None:
+        self._rows, self._restored, self._translation = rows, restored, translation
+
+    async def add(self, former: EventSourceMapping, listing: RestoreListing, aws: AwsCommands) -> None:
+        """Store the mapping as disabled, unless an earlier run has. Raises ApiError if the outcome is unknown."""
+        new = self._translated(former)
+        name = f"{new.uuid} ({new.table_name} to {new.function_name})"
+        stored = MAPPINGS.get(self._rows.topology.records, new.uuid)
+        if stored is None and (reason := self._missing_source(former) or await self._store(new)):
+            listing.add("mapping", name, "left out", f"left out, because {reason}")
+        elif stored is not None and stored.enabled:
+            listing.add("mapping", name, "restored", "restored earlier, and enabled since")
+        elif not former.enabled:
+            listing.add("mapping", name, "restored", "disabled, as it was in the backup")
+        else:
+            command = aws.line("lambda", "update-event-source-mapping", "--uuid", new.uuid, "--enabled")
+            listing.add("mapping", name, "disabled", "disabled; to enable it:", command)
+
+    def _translated(self, former: EventSourceMapping) -> EventSourceMapping:
+        """Return the mapping to store. It keeps its UUID, unless this cluster still has it for the former stream."""
+        records, text = self._rows.topology.records, self._translation.apply(msgspec.json.encode(former).decode())
+        new = replace(msgspec.json.decode(text, type=EventSourceMapping), enabled=False)
+        derived, holder = (
+            str(uuid.uuid5(uuid.NAMESPACE_OID, new.uuid + new.stream_arn)),
+            MAPPINGS.get(records, new.uuid),
+        )
+        if MAPPINGS.get(records, derived) or (holder is not None and holder.stream_arn != new.stream_arn):
+            self._translation.ids[new.uuid] = derived
+            return replace(new, uuid=derived)
+        return new
+
+    def _missing_source(self, former: EventSourceMapping) -> str:
+        """Return why the mapping has no stream here, or ""."""
+        label = next((self._translation.labels.get(each) for each in streams_in(former.stream_arn)), None)
+        if label is None:
+            return "the backup has no table with its stream"
+        if (table := self._restored.get(former.table_name)) is None:
+            return "its table was not restored"
+        return "" if table.stream and table.stream.label == label else "its stream was disabled after the restore"
+
+    async def _store(self, new: EventSourceMapping) -> str:
+        """Store the mapping, or return why that is refused. Once enabled, it gets every change since the restore."""
+        try:
+            check_room(self._rows.topology.records, new)
+            await ProgressTable(self._rows, new.uuid).create({})
+            await self._rows.changes.change_record(MAPPINGS, new.uuid, partial(_unless_stored, new))
+        except ApiError as error:
+            if error.status >= 500:
+                raise
+            return f"the cluster refuses it: {error.message}"
+        return ""
+
+
+def _unless_stored(new: EventSourceMapping, stored: EventSourceMapping | None) -> EventSourceMapping:
+    return stored or new

@@ -1,0 +1,53 @@
+"""The list of what a cluster restore has brought back, disabled and left out."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Literal, NamedTuple, TypeAlias
+
+import msgspec
+
+from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
+
+Kind: TypeAlias = Literal["table", "user", "backup", "stack", "mapping", "Kinesis destination", "replica"]
+State: TypeAlias = Literal["restored", "earlier", "disabled", "kept", "left out", "failed"]
+"""The state "earlier" is restored at an earlier time than wanted, and "kept" is what the cluster has of its own."""
+
+
+class RestoreEntry(msgspec.Struct, frozen=True):
+    """What became of one thing. `command` enables it or adds it again."""
+
+    kind: Kind
+    name: str
+    state: State
+    detail: str
+    command: str = ""
+
+
+class RestoreListing(NamedTuple):
+    """Collects the `entries`, and reports each as it is added."""
+
+    on_progress: ProgressCallback
+    entries: list[RestoreEntry]
+
+    def add(self, kind: Kind, name: str, state: State, detail: str, command: str = "") -> None:
+        """Add an entry, and report it as a step."""
+        self.entries.append(RestoreEntry(kind, name, state, detail, command))
+        self.on_progress(ProgressEvent("step", f"{'' if kind == 'table' else f'{kind} '}{name}: {detail}"))
+        if command:
+            self.on_progress(ProgressEvent("step", f"  {command}"))
+
+    def warn(self, text: str) -> None:
+        """Report something that needs attention."""
+        self.on_progress(ProgressEvent("warning", text))
+
+
+class AwsCommands(NamedTuple):
+    """Writes commands of the AWS CLI. Each names the cluster, so that pasting it never reaches AWS."""
+
+    endpoint: str
+    region: str
+
+    def line(self, *words: str) -> str:
+        """Return the command with these arguments, quoted for a shell."""
+        return shlex.join(("aws", *words, "--endpoint-url", self.endpoint, "--region", self.region))

@@ -1,0 +1,94 @@
+"""Turns a stack of a cluster backup into one of the restored cluster, and finds what deploying it would change. Pure.
+
+A stack's records say what its last operation has brought about. A restore therefore translates them as it translates
+the resources, and leaves them alone where it disables or omits something: like any change outside a stack, that stays
+until the template changes the property.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from trizone.dynamo.errors import ApiError
+from trizone.formats.templates.kinds import REPLICA
+from trizone.formats.templates.stack import StackScope, StackTemplate, TemplateError, parse
+from trizone.router.stacks.model import TABLE_TYPES, Definition, PropertyError, Stack, StackOutput, StackResource
+from trizone.router.stacks.planning import SETTLED, decide, outputs_of, values_of
+from trizone.router.stacks.provider import Site
+from trizone.router.stacks.table_definition import WITNESSES
+
+UNFINISHED: Final = "The operation was under way when the cluster was backed up; run it again."
+
+
+class Redeployment(NamedTuple):
+    """What deploying a stack's own template again would do. `outputs` are None unless it keeps all tables."""
+
+    changes: list[str]
+    outputs: list[StackOutput] | None = None
+
+
+def restored_stack(stack: Stack, translate: Callable[[str], str], regions: tuple[str, str], now: float) -> Stack:
+    """Return the stack with new ids and ARNs, and without a running operation. `regions` are the former and the new."""
+    text = msgspec.json.encode(replace(stack, input=replace(stack.input, template=""))).decode()
+    new = msgspec.json.decode(translate(text), type=Stack)
+    new.input.template, new.revision = stack.input.template, ""
+    if regions[0] != regions[1]:
+        _change_region(new, *regions)
+    if new.is_busy:
+        new.interrupt(now, UNFINISHED)
+    return new
+
+
+def _change_region(stack: Stack, former: str, present: str) -> None:
+    """Swap the two regions, so that a stack never takes its own region for a replica that it may delete."""
+    swapped = {former: present, present: former}
+
+    def is_elsewhere(resource: StackResource) -> bool:
+        return resource.type != REPLICA or resource.definition["Region"] != present
+
+    def swap(definition: Definition) -> None:
+        for member in {"Replicas", "Scaling"} & definition.keys():  # their keys end with a region
+            entries = ((*key.rpartition("/"), value) for key, value in definition[member].items())
+            definition[member] = {head + slash + swapped.get(end, end): value for head, slash, end, value in entries}
+        if WITNESSES in definition:
+            definition[WITNESSES] = [swapped.get(each, each) for each in definition[WITNESSES]]
+
+    stack.resources = {name: each for name, each in stack.resources.items() if is_elsewhere(each)}
+    stack.replaced = list(filter(is_elsewhere, stack.replaced))
+    for table in tables_of(stack):
+        for definition in (table.definition, *table.earlier):
+            swap(definition)
+
+
+def tables_of(stack: Stack) -> list[StackResource]:
+    """Return the records of the stack's tables, including replaced ones that await their deletion."""
+    return [each for each in (*stack.resources.values(), *stack.replaced) if each.type in TABLE_TYPES]
+
+
+def redeployment(stack: Stack, site: Site, exports: Mapping[str, str]) -> Redeployment:
+    """Return what the stack's template and parameters would change on this site. An unsettled stack is not examined."""
+    if stack.status not in SETTLED:
+        return Redeployment([])
+    scope = StackScope(stack.name, site.region, site.account_id, stack.id)
+    changes, resources, keeps_tables = [], dict[str, StackResource](), True
+    try:
+        template = StackTemplate(
+            parse(stack.input.template), scope, stack.input.parameters, exports.get, site.local_tables(stack)
+        )
+        for name in template.resources:
+            new, old, is_new, _ = decide(stack, template, name, values_of(resources, site), "", site)
+            resources[name] = new
+            if is_new and new.type in TABLE_TYPES:
+                keeps_tables = False
+                replaced = f"replaces the table {old.physical_id} with" if old else "creates"
+                changes.append(f"{replaced} an empty table for {name}")
+            elif new != stack.resources.get(name):
+                changes.append(f"{'creates' if old is None else 'changes'} {name}")
+        changes += [f"removes {name}" for name in stack.resources if name not in resources]
+        return Redeployment(changes, outputs_of(template, values_of(resources, site)) if keeps_tables else None)
+    except (TemplateError, PropertyError, ApiError) as error:
+        return Redeployment([f"fails: {str(error).rstrip('.')}"])

@@ -1,0 +1,156 @@
+"""Chooses the moment at which a cluster restore brings back each table. Everything raises the store's errors."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Final, NamedTuple
+
+from trizone.cluster.archive.catalog_copy import CatalogCopy
+from trizone.cluster.archive.check import MISSING, TableCheck
+from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.folder import NotArchivedError, TableFolder, names_in
+from trizone.cluster.archive.manifest import TableManifest, timeline_for
+from trizone.cluster.archive.names import OBJECT, backup_name
+from trizone.cluster.archive.periods import FOREVER, Period, exact_time
+from trizone.cluster.archive.records import ArchivedPeriod, Backup
+from trizone.cluster.archive.timeline import DoubtfulTimeError
+from trizone.cluster.objects.store import ObjectStore
+from trizone.dynamo.table import Table
+from trizone.toolkit.terminal.text import counted
+
+NOTHING: Final = "the archive has no intact backup or recovery window of it"
+
+
+class Choice(NamedTuple):
+    """Without a `source`, `problem` says why. With one, it names the damage that rules out a later moment."""
+
+    source: ArchivedPeriod | None
+    problem: str = ""
+
+
+async def backups_of(store: ObjectStore, copy: CatalogCopy) -> dict[str, Backup]:
+    """Return the copy's backups that are not deleted. A latest state also gets those that were finished after it."""
+    backups = dict(copy.backups)
+    tables = {(backup.source.root, backup.source.table) for backup in backups.values() if backup.source}
+    live = {(copy.root, table.id) for table in copy.tables if not copy.table_backups}
+    stored = {
+        key: backup_name(key, backup.source.period.last) for key, backup in backups.items() if backup.source is not None
+    }
+    deleted: set[str] = set()
+    for root, table in sorted(tables | live):
+        folder = TableFolder(store, root, table)
+        deleted |= {each.name for each in await folder.retirements()}
+        for name in set(await folder.backup_names()) - set(stored.values()) if (root, table) in live else ():
+            with contextlib.suppress(ArchiveDamagedError):
+                found = await folder.backup(name)
+                backups[found.id] = found.backup
+    return {key: backup for key, backup in backups.items() if stored.get(key) not in deleted}
+
+
+async def backup_choice(store: ObjectStore, backup: Backup) -> Choice:
+    """Choose a backup if its objects exist. An unfinished system backup may go back to its last intact time."""
+    assert backup.source is not None
+    check = TableCheck(TableFolder(store, backup.source.root, backup.source.table), read_data=False)
+    with contextlib.suppress(NotArchivedError):
+        if await check.is_restorable(backup.source):
+            return Choice(backup.source)
+    if not backup.available and (intact := await check.last_intact_before(_moment(backup.source))):
+        return Choice(intact, _cause(check))
+    return Choice(None, _cause(check) or NOTHING)
+
+
+async def newer_objects(store: ObjectStore, root: str, table: Table, time: int | None = None) -> str:
+    """Return a warning if the table's data goes on after its newest manifest, as it also does during an upload."""
+    if not table.recovery_days:
+        return ""
+    folder = TableFolder(store, root, table.id)
+    stored = await names_in(store, folder.data, OBJECT)
+    newest, manifest, damaged = await folder.find_manifest()
+    count = sum(name > newest for name in stored)
+    latest = manifest.times.calendar_time(manifest.latest)
+    if damaged or not count or not 0 < latest < (time or FOREVER):
+        return ""
+    return (
+        f"{table.name}: {folder.data} has {counted(count, 'object')} newer than the last manifest, so changes after "
+        f"{exact_time(latest)} may be lost. Either a manifest is missing, or the cluster was still writing"
+    )
+
+
+class TablePast:
+    """One table in a cluster's latest state. With a `time`, damage is no reason to take an earlier moment."""
+
+    def __init__(
+        self,
+        store: ObjectStore,
+        root: str,
+        table: Table,
+        backups: dict[str, Backup],
+        time: int | None,
+        now: float = 0.0,
+    ) -> None:
+        """`time` is in the calendar's milliseconds. `now` lets it notice an archive that ends in the future."""
+        self._folder = TableFolder(store, root, table.id)
+        self._table = table
+        self._time = time
+        self._now = now
+        sources = [each.source for each in backups.values() if each.source and each.table.table_id == table.table_id]
+        self._backups = sorted(sources, key=_moment, reverse=True)
+
+    async def choose(self, *, read_data: bool) -> Choice:
+        """Choose the last moment that the archive holds, or the last intact one."""
+        return await self.choose_with(TableCheck(self._folder, read_data=read_data))
+
+    async def choose_with(self, check: TableCheck) -> Choice:
+        """Do as `choose`, without reading again what this check of the table's folder knows."""
+        if self._time is None:
+            return await self._choose_until(check, FOREVER)
+        manifest = (await self._folder.find_manifest()).manifest
+        try:
+            limit = timeline_for(manifest, self._time / 1000, self._now).archive_time(self._time)
+        except DoubtfulTimeError as doubt:
+            return Choice(None, f"{doubt}; choose another time")
+        return await self._choose_until(check, limit)
+
+    async def _choose_until(self, check: TableCheck, limit: int) -> Choice:
+        """Choose the last moment up to an archive time."""
+        moments = list(map(_moment, self._backups))
+        found, periods = await check.periods(Period(0, limit), last_only=True)
+        manifest, has_recovery = found.manifest, bool(self._table.recovery_days)
+        held = [min(each.until, manifest.latest, limit) for each in manifest.snapshots if each.first <= limit]
+        wanted = max([*held, *(each for each in moments if each <= limit)], default=0)
+        source = await self._last_intact(check, manifest, periods[-1].last if periods else 0, limit)
+        if has_recovery and not (found.name or found.damaged):
+            check.damage[self._folder.manifests] = MISSING
+        may_hold_more = has_recovery and (found.damaged or not found.name) and manifest.latest < limit
+        if source is None:
+            first = min([*moments, *(each.first for each in manifest.snapshots if has_recovery)], default=0)
+            shown = exact_time(manifest.times.calendar_time(first)) if first else ""
+            too_early = f"the archive holds it only from {shown} on" if first > limit else ""
+            return Choice(None, _cause(check) or too_early or NOTHING)
+        if _moment(source) < wanted or may_hold_more:
+            intact = f"; its last intact time is {exact_time(source.calendar_time)}"
+            return Choice(source, _cause(check)) if self._time is None else Choice(None, _cause(check) + intact)
+        if has_recovery and _moment(source) < limit < manifest.latest:
+            return Choice(None, "its recovery window begins after that time; restore one of its backups")
+        return Choice(source)
+
+    async def _last_intact(
+        self, check: TableCheck, manifest: TableManifest, in_window: int, limit: int
+    ) -> ArchivedPeriod | None:
+        for source in self._backups:
+            if in_window <= _moment(source) <= limit:
+                folder = TableFolder(self._folder.store, source.root, source.table)
+                own = check if folder.data == self._folder.data else check.of(folder)
+                with contextlib.suppress(NotArchivedError):
+                    if await own.is_restorable(source):
+                        return source
+                check.damage |= own.damage
+        return self._folder.moment(manifest, in_window) if in_window else None
+
+
+def _moment(source: ArchivedPeriod) -> int:
+    return source.period.last
+
+
+def _cause(check: TableCheck) -> str:
+    return ", ".join(f"{key} is {what}" for key, what in list(check.damage.items())[:3])

@@ -1,0 +1,317 @@
+"""Checks what an archive can restore: one cluster's part of it, or all of it."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Literal, NamedTuple, TypeAlias
+
+from msgspec.structs import replace
+
+from trizone.cluster.archive.catalog_copy import CatalogCopy, copy_of, has_folder, latest_keys
+from trizone.cluster.archive.check import DAMAGED, HALF_DAMAGED, MISSING, TableCheck
+from trizone.cluster.archive.encoding import (
+    VERSION,
+    ArchiveDamagedError,
+    ArchiveKeyError,
+    decode_document,
+    is_whole_document,
+)
+from trizone.cluster.archive.folder import NotArchivedError, TableFolder
+from trizone.cluster.archive.keys import NoKeyServiceError, Unlock, unlock_with, without_keys
+from trizone.cluster.archive.names import root_prefix
+from trizone.cluster.archive.periods import FOREVER, Period
+from trizone.cluster.archive.records import ArchivedPeriod, Backup
+from trizone.cluster.archive.stack_copy import StackCopy, read_stack, stack_key, stacks_prefix
+from trizone.cluster.catalog.convert import update_from_wire
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.survey import Survey
+from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.settings import Settings
+from trizone.cluster.wire import admin_pb2, common_pb2
+from trizone.dynamo.table import Table, TableKeys
+from trizone.errors import CommandError
+from trizone.operator_tools.backup.copies import CatalogFile, cluster_backups, latest_state, latest_states, open_archive
+from trizone.operator_tools.backup.sources import NOTHING, TablePast, backups_of, newer_objects
+from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent, ignore_progress
+
+Restorable: TypeAlias = Literal["yes", "partly", "no"]
+
+
+@dataclass(frozen=True)
+class Finding:
+    """One thing that users can restore. Times are milliseconds; `intact` has the restorable parts of a window."""
+
+    cluster: str
+    kind: Literal["backup", "window", "cluster backup", "latest state"]
+    table: str
+    name: str
+    id: str
+    period: Period | None
+    restorable: Restorable
+    intact: tuple[Period, ...] = ()
+
+
+@dataclass
+class Report:
+    """`damage` says what is wrong with each key. `warnings` are signs of damage that a healthy archive can have too.
+
+    `key_problems` say why keys that restores need cannot be used.
+    """
+
+    findings: list[Finding] = field(default_factory=list)
+    damage: dict[str, str] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
+    key_problems: list[str] = field(default_factory=list)
+
+    @property
+    def is_clean(self) -> bool:
+        """Whether nothing is wrong with the objects."""
+        return not self.damage and all(each.restorable == "yes" for each in self.findings)
+
+
+class ArchiveTarget(NamedTuple):
+    """An archive by its settings. With the catalog of a running `cluster`, only that cluster's part is checked."""
+
+    settings: Settings
+    cluster: CatalogCopy | None = None
+
+
+def running_target(settings: Settings, survey: Survey) -> ArchiveTarget:
+    """Return the archive and the catalog of a surveyed cluster. Auto-admin names the archive if the settings do not."""
+    update = common_pb2.CatalogUpdate.FromString(survey.catalog)
+    if not update.version:
+        raise CommandError("No process has sent the catalog; check the archive alone with --archive.", code=1)
+    members = [admin_pb2.StatusReply.FromString(each) for each in survey.members.values() if each]
+    location = settings.archive or next((each.archive.location for each in members if each.archive.location), "")
+    topology = Topology(update.cluster_id).with_update(update_from_wire(update))
+    return ArchiveTarget(replace(settings, archive=location), copy_of(topology, time.time()))
+
+
+async def verify_archives(
+    targets: Iterable[ArchiveTarget], *, read_data: bool, on_progress: ProgressCallback = ignore_progress
+) -> Report:
+    """Check that every object exists and has its size, and with `read_data` its checksum. Raises CommandError."""
+    total = Report()
+    for settings, cluster in targets:
+        with open_archive(settings) as store:
+            unlock = unlock_with(settings, SystemClock(), SystemRandom())
+            check = ArchiveCheck(store, read_data=read_data, on_progress=on_progress, unlock=unlock)
+            report = await check.verify(cluster)
+        if cluster is None and not report.findings:
+            raise CommandError(f"There is no archive of Trizone at {settings.archive}.", code=1)
+        total.findings += report.findings
+        total.damage |= report.damage
+        total.warnings += report.warnings
+        total.key_problems += report.key_problems
+    return total
+
+
+class ArchiveCheck:
+    """One check of one archive. It raises the store's errors, and sends `on_progress` a status for each object."""
+
+    def __init__(
+        self,
+        store: ObjectStore,
+        *,
+        read_data: bool,
+        on_progress: ProgressCallback = ignore_progress,
+        unlock: Unlock = without_keys,
+    ) -> None:
+        self._unlock = unlock
+        self._store = store
+        self._read_data = read_data
+        self._on_progress = on_progress
+        self._checks: dict[tuple[str, int], TableCheck] = {}
+        self._report = Report()
+        self._total = self._bytes = 0
+
+    async def verify(self, cluster: CatalogCopy | None = None) -> Report:
+        """Check the backups and windows of a running cluster's catalog, or else those of every history."""
+        store, named = self._store, await cluster_backups(self._store)
+        if cluster is None:
+            states = await latest_states(store, search=True)
+            catalogs = [(each.copy or await self._stand_in(each.root)) for each in states]
+            backups = [await backups_of(store, each) for each in catalogs]
+        else:
+            states = [await latest_state(store, cluster.root)] if cluster.root else []
+            catalogs, backups = [cluster], [cluster.backups]
+            named = [each for each in named if each.root in ("", cluster.root)]
+        windows = [[table for table in each.tables if table.recovery_days] for each in catalogs]
+        self._total = sum(map(len, (*backups, *windows, states, named)))
+        for catalog, its_backups, tables in zip(catalogs, backups, windows, strict=True):
+            for key, backup in sorted(its_backups.items()):
+                self._add(await self._backup(catalog.root, key, backup))
+            for table in sorted(tables, key=lambda each: each.name):
+                self._add(await self._window(catalog.root, table))
+                if cluster is None and (warning := await newer_objects(store, catalog.root, table)):
+                    self._report.warnings.append(warning)
+        for entry in named:
+            self._add(await self._cluster_backup(entry, {each.name for found in backups for each in found.values()}))
+        for entry in states:
+            self._add(await self._latest_state(entry, is_running=cluster is not None))
+        for check in self._checks.values():
+            await check.check_manifests()
+            self._report.damage |= check.damage
+            await self._try_keys(check.folder.data, check.keys)
+        return self._report
+
+    async def _try_keys(self, place: str, needed: Iterable[TableKeys]) -> None:
+        """Try encryption keys. Having no key service is only a warning, since objects can be checked."""
+        for keys in needed:
+            try:
+                await self._unlock(keys)
+            except NoKeyServiceError as error:
+                if (text := f"a key was not tried. {error}") not in self._report.warnings:
+                    self._report.warnings.append(text)
+            except ArchiveKeyError as error:
+                self._report.key_problems.append(f"{place}: {error}")
+
+    def _add(self, finding: Finding | None) -> None:
+        if finding is None:
+            self._total -= 1
+        else:
+            self._report.findings.append(finding)
+        self._advance(0)
+
+    def _advance(self, size: int) -> None:
+        self._bytes += size
+        done, total = len(self._report.findings), self._total
+        text = f"checked {done} of {total}, {self._bytes / 1e6:,.1f} MB"
+        self._on_progress(ProgressEvent("status", text, done / total if total else 1.0))
+
+    def _check(self, root: str, table: int) -> TableCheck:
+        if (root, table) not in self._checks:
+            folder = TableFolder(self._store, root, table)
+            self._checks[root, table] = TableCheck(folder, read_data=self._read_data, advance=self._advance)
+        return self._checks[root, table]
+
+    async def _stand_in(self, root: str) -> CatalogCopy:
+        """Return a catalog in place of a lost latest state, with the backups that their own manifests describe."""
+        prefix, backups = f"{root_prefix(root)}backups/", {}
+        tables = {each.key.removeprefix(prefix).partition("/")[0] async for each in self._store.list(prefix)}
+        for folder in (
+            TableFolder(self._store, root, int(each)) for each in tables if each.isascii() and each.isdecimal()
+        ):
+            for name in await folder.backup_names():
+                try:
+                    found = await folder.backup(name)
+                except ArchiveDamagedError:
+                    self._report.damage[folder.backups + name] = DAMAGED
+                else:
+                    backups[found.id] = found.backup
+        return CatalogCopy(root, 0, (), (), backups)
+
+    async def _is_restorable(self, source: ArchivedPeriod | None) -> bool:
+        assert source is not None
+        check = self._check(source.root, source.table)
+        try:
+            return await check.is_restorable(source)
+        except NotArchivedError:
+            if not (await check.folder.find_manifest()).name:
+                check.damage[check.folder.manifests] = MISSING
+            return False
+
+    async def _backup(self, root: str, key: str, backup: Backup) -> Finding:
+        restorable = _all([await self._is_restorable(backup.source)])
+        period = Period(backup.source.calendar_time, backup.source.calendar_time) if backup.source else None
+        return Finding(root, "backup", backup.table.name, backup.name, key, period, restorable)
+
+    async def _window(self, root: str, table: Table) -> Finding | None:
+        """Check a table's recovery window. Return None if it has not begun."""
+        check = self._check(root, table.id)
+        before = await check.folder.find_manifest()
+        window = before.manifest.window(table.recovery_days)
+        if window is None and before.name and not before.damaged:
+            return None
+        found, intact = await check.periods(window or Period(0, FOREVER))
+        if not (found.name or found.damaged):
+            check.damage[check.folder.manifests] = MISSING
+        restorable: Restorable = "yes" if intact == [window] else "partly" if intact else "no"
+        shown = found.manifest.times.shown
+        return Finding(
+            root, "window", table.name, "", "", window and shown(window), restorable, tuple(map(shown, intact))
+        )
+
+    async def _cluster_backup(self, entry: CatalogFile, backup_names: set[str]) -> Finding | None:
+        """Check a cluster backup. Return None for a stray file: no document, and not named like a table's backup."""
+        data = await self._document(entry.key)
+        if (copy := entry.copy) is None and data[:1] != bytes([VERSION]) and entry.name not in backup_names:
+            del self._report.damage[entry.key]
+            return None
+        if copy is None:
+            return Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, None, "no")
+        tables = _all([await self._is_restorable(copy.backups[key].source) for key in copy.table_backups.values()])
+        await self._check_stacks(entry.key, copy)
+        return Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, _moment(copy), tables)
+
+    async def _latest_state(self, entry: CatalogFile, *, is_running: bool) -> Finding | None:
+        """Check both copies of a latest state. Release 288832b wrote only one, and no region in it."""
+        has_marker, copy = await has_folder(self._store, entry.root), entry.copy
+        if is_running and copy is None and not has_marker and not self._checks:
+            return None  # the cluster has not written the archive yet
+        for key in latest_keys(entry.root)[: 2 if copy is None or copy.region else 1]:
+            await self._document(key)
+        if not has_marker:
+            self._report.damage[f"{root_prefix(entry.root)}marker"] = MISSING
+        restorable: Restorable = "no"
+        if copy is not None:
+            has_stacks = await self._check_stacks(stacks_prefix(entry.root), copy)
+            restorable = "yes" if has_stacks and not await self._loses_data(copy) else "partly"
+        return Finding(
+            entry.root, "latest state", "", entry.name, entry.name, _moment(copy) if copy else None, restorable
+        )
+
+    async def _check_stacks(self, place: str, copy: CatalogCopy) -> bool:
+        """Try the keys of the copy's stacks, and return whether all stacks can be read.
+
+        A running cluster removes the object of a deleted stack at once, so one that it no longer lists is no damage.
+        """
+        found, lost = list(copy.stack_copies.values()), set[str]()
+        for name in (each for each in copy.stacks if each not in copy.stack_copies):
+            await self._document(key := stack_key(copy.root, name), StackCopy)
+            try:
+                found.append(await read_stack(self._store, copy.root, name))
+            except ArchiveDamagedError:
+                self._report.damage.setdefault(key, DAMAGED)
+                lost.add(name)
+        if lost and (present := (await latest_state(self._store, copy.root)).copy) is not None:
+            for name in lost.difference(present.stacks):
+                del self._report.damage[stack_key(copy.root, name)]
+            lost.intersection_update(present.stacks)
+        await self._try_keys(place, {repr(each.keys): each.keys for each in found if each.keys}.values())
+        return not lost
+
+    async def _loses_data(self, copy: CatalogCopy) -> bool:
+        """Return whether damage makes a cluster restore leave out a table, or take an earlier time."""
+        damaged = {table for (_, table), check in self._checks.items() if check.damage}
+        backups = await backups_of(self._store, copy) if damaged else {}
+        for table in (each for each in copy.tables if each.id in damaged):
+            past = TablePast(self._store, copy.root, table, backups, None)
+            if (await past.choose_with(self._check(copy.root, table.id))).problem not in ("", NOTHING):
+                return True
+        return False
+
+    async def _document(self, key: str, kind: type[CatalogCopy | StackCopy] = CatalogCopy) -> bytes:
+        damage, data = self._report.damage, b""
+        damage[key] = MISSING
+        with contextlib.suppress(NoSuchKeyError, ArchiveDamagedError):
+            data, damage[key] = await self._store.get(key), DAMAGED
+            decode_document(key, data, kind)
+            damage[key] = HALF_DAMAGED
+            if is_whole_document(data):
+                del damage[key]
+        return data
+
+
+def _moment(copy: CatalogCopy) -> Period:
+    return Period(int(copy.time * 1000), int(copy.time * 1000))
+
+
+def _all(parts: Iterable[bool]) -> Restorable:
+    found = set(parts)
+    return "yes" if False not in found else "partly" if True in found else "no"

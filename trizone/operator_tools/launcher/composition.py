@@ -1,0 +1,210 @@
+"""Which processes make up a cluster on one machine, and the settings of each."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal, TypeAlias
+
+from msgspec.structs import replace
+
+from trizone.cluster.configuration import PREFIX, with_values
+from trizone.cluster.settings import (
+    AutoAdminSettings,
+    ReplicatorSettings,
+    RouterSettings,
+    S,
+    Settings,
+    SettingsError,
+    StorageNodeSettings,
+    format_settings,
+)
+from trizone.errors import CommandError
+from trizone.operator_tools.launcher.access import Access
+from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, ProcessRecord
+from trizone.toolkit.local.ports import HOST
+
+Leaders: TypeAlias = Literal["spread", "gathered"]
+REPLACE_AFTER_S = 300.0
+"""How long a storage node must be silent before its replicas are rebuilt on other nodes."""
+CORES_PER_NODE_TO_SPREAD = 2
+"""With fewer cores than this for each storage node, gathered leaders are faster:
+docs/developing/decisions/0005-where-leaders-sit.md."""
+SECOND_FOLLOWER_DELAY_S = 0.02
+"""For a cluster that is short of cores, and so gathers its leaders."""
+AUTO_ADMIN = "auto-admin"
+"""The first member of auto-admin; others are auto-admin-2 and so on."""
+REPLICATOR = "replicator"
+
+
+@dataclass(frozen=True)
+class RegionPlan:
+    """A cluster's multi-region settings: all region names, its replicator's address, and the other replicators in the
+    format of `ReplicatorSettings.peers`.
+    """
+
+    names: tuple[str, ...]
+    listen: str
+    peers: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class ProcessSpec:
+    """One process of the cluster: its status record and its settings."""
+
+    record: ProcessRecord
+    settings: Settings
+
+    @property
+    def name(self) -> str:
+        """Its name, which is also that of its settings file and log."""
+        return self.record.name
+
+
+def node_names(cluster: ClusterFile) -> dict[str, str]:
+    """Zone by node name: us-east-1a-1 and so on, zone by zone."""
+    return {f"{zone}-{number}": zone for zone in cluster.zones for number in range(1, cluster.nodes_per_zone + 1)}
+
+
+def auto_admin_names(count: int) -> list[str]:
+    """auto-admin, auto-admin-2 and so on."""
+    return [AUTO_ADMIN, *(f"{AUTO_ADMIN}-{number}" for number in range(2, count + 1))]
+
+
+def router_names(count: int) -> list[str]:
+    """router-1 and so on."""
+    return [f"router-{number}" for number in range(1, count + 1)]
+
+
+def ports_wanted(cluster: ClusterFile, routers: int) -> dict[str, tuple[str, ...]]:
+    """The purposes for which each process needs its own port."""
+    names = (*auto_admin_names(cluster.auto_admins), *node_names(cluster), *router_names(routers))
+    return dict.fromkeys(names, ("listen", "metrics"))
+
+
+def leaders_for(cluster: ClusterFile, cores: int) -> Leaders:
+    """The default leader placement for this number of cores."""
+    return "spread" if cores >= CORES_PER_NODE_TO_SPREAD * len(node_names(cluster)) else "gathered"
+
+
+def compose(
+    cluster: ClusterFile,
+    data: Path,
+    ports: dict[str, dict[str, int]],
+    routers: int,
+    port: int,
+    leaders: Leaders,
+    access: Access,
+    regions: RegionPlan | None = None,
+    replace_after: float = REPLACE_AFTER_S,
+    host: str = HOST,
+) -> list[ProcessSpec]:
+    """All members: auto-admin's, then the storage nodes, then the routers that share `port`, and the replicator of a
+    cluster that is one of several `regions`."""
+
+    def address(name: str, purpose: str = "listen") -> str:
+        return f"{HOST}:{ports[name][purpose]}"
+
+    def add(name: str, role: str, listen: str, settings: Settings, zone: str | None = None) -> None:
+        metrics = address(name, "metrics")
+        record = ProcessRecord(name, role, cluster.region, zone, None, listen, metrics)
+        members.append(ProcessSpec(record, replace(settings, metrics_listen=metrics, archive=archive)))
+
+    members: list[ProcessSpec] = []
+    archive = (data / "archive").absolute().as_uri()
+    nodes, admins = node_names(cluster), auto_admin_names(cluster.auto_admins)
+    seeds, auto_admins = tuple(map(address, nodes)), tuple(map(address, admins))
+    for name in admins:
+        admin = AutoAdminSettings(
+            cluster_id=cluster.cluster_id,
+            region=cluster.region,
+            listen=address(name),
+            data=str(data / name),
+            peers=tuple(address(other) for other in admins if other != name),
+            leaders=leaders,
+            replace_after=replace_after,
+        )
+        add(name, "autoadmin", admin.listen, admin)
+    for name, zone in nodes.items():
+        node = StorageNodeSettings(
+            cluster_id=cluster.cluster_id,
+            region=cluster.region,
+            name=name,
+            zone=zone,
+            listen=address(name),
+            data=str(data / "nodes" / name),
+            auto_admins=auto_admins,
+            second_follower_delay=SECOND_FOLLOWER_DELAY_S if leaders == "gathered" else 0.0,
+        )
+        add(name, "storagenode", node.listen, node, zone)
+    for name in router_names(routers):
+        router = RouterSettings(
+            cluster_id=cluster.cluster_id,
+            region=cluster.region,
+            name=name,
+            listen=f"{host}:{port}",
+            own_listen=address(name),
+            auto_admins=auto_admins,
+            seeds=seeds,
+            auth=access.auth,
+            key_file=access.key_file,
+            credentials_file=access.credentials_file,
+            regions=() if regions is None else regions.names,
+            replicators=() if regions is None else (regions.listen,),
+            region_archives=tuple(
+                f"{other}={(data.absolute().parent / other / 'archive').as_uri()}"
+                for other in (regions.names if regions else ())
+                if other != cluster.region
+            ),
+        )
+        add(name, "router", address(name), router)
+    if regions is not None:
+        replicator = ReplicatorSettings(
+            cluster_id=cluster.cluster_id,
+            region=cluster.region,
+            name=REPLICATOR,
+            listen=regions.listen,
+            auto_admins=auto_admins,
+            seeds=seeds,
+            peers=regions.peers,
+        )
+        add(REPLICATOR, "replicator", regions.listen, replicator)
+    return members
+
+
+_VARIABLE = re.compile(rf"The environment variable {PREFIX}(\w+)")
+
+
+def with_settings(member: ProcessSpec, settings: Mapping[str, str]) -> ProcessSpec:
+    """The member with these settings, as far as its service has them. Raises CommandError."""
+    return ProcessSpec(member.record, overridden(member.settings, settings))
+
+
+def overridden(settings: S, values: Mapping[str, str]) -> S:
+    """The settings with the values of --set. Raises CommandError."""
+    try:
+        changed = with_values(settings, values)
+    except SettingsError as error:
+        text = _VARIABLE.sub(lambda found: found[1].lower(), str(error))
+        raise CommandError(f"--set: {text}") from error
+    for name in values:
+        if getattr(changed, name, None) == math.inf and name != "roll_call_seconds":
+            raise CommandError(f"--set: {name} has a wrong value: expected a finite number.")
+    return changed
+
+
+def write_settings(directory: DataDirectory, member: ProcessSpec) -> Path:
+    """Write a member's settings file; its path."""
+    path = directory.config / f"{member.name}.toml"
+    head = f"# Written by `trizone up` at every start.\n# trizone {member.record.role} --config {path.name}\n"
+    content = head.encode() + format_settings(member.settings)
+    secrets = (name for name in member.settings.__struct_fields__ if name.endswith("_secret_access_key"))
+    if any(getattr(member.settings, name) for name in secrets):
+        path.touch(0o600)
+        path.chmod(0o600)
+    if not path.exists() or path.read_bytes() != content:  # a restart has to work on a full disk
+        path.write_bytes(content)
+    return path

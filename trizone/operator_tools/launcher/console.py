@@ -1,0 +1,61 @@
+"""Prepares a console's socket and address, for `trizone console` and the launcher. It does not load NiceGUI."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import secrets
+import socket
+import sys
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Final
+
+from trizone.errors import CommandError
+from trizone.operator_tools.launcher.supervisor import Command
+from trizone.toolkit.local.ports import HOST
+
+PORT_OFFSET: Final = 100
+"""The default distance from the endpoint's port. Further regions take the ports right after the endpoint's."""
+TOKEN_VARIABLE: Final = "CONSOLE_TOKEN"
+
+
+def check_installed() -> None:
+    """Raises CommandError."""
+    if find_spec("nicegui") is None:
+        raise CommandError(
+            "The console needs the extra trizone[console]. In Trizone's repository, run tools/install console, "
+            "or pip install '.[console]' in your own environment."
+        )
+
+
+class ConsoleListener:
+    """Listens at once, so a browser waits while the process starts. The constructor raises CommandError."""
+
+    def __init__(self, port: int | None, endpoint_port: int, *, enforces: bool, host: str = HOST) -> None:
+        self.socket = _listen(host, port, endpoint_port + PORT_OFFSET if endpoint_port > 1023 else 0)
+        self.url = f"http://{HOST}:{self.socket.getsockname()[1]}"
+        has_credentials = os.environ.get("AWS_ACCESS_KEY_ID") and os.environ.get("AWS_SECRET_ACCESS_KEY")
+        self.token = secrets.token_urlsafe() if enforces and has_credentials else ""
+
+    @property
+    def link(self) -> str:
+        """The address to print. With a token, it signs in with the credentials in the environment."""
+        return f"{self.url}/enter?token={self.token}" if self.token else self.url
+
+    def command(self, endpoint: str, region: str, logs: Path, environment: dict[str, str]) -> Command:
+        """The console as a child of the launcher."""
+        descriptor = self.socket.fileno()
+        arguments = [sys.executable, "-P", "-m", "trizone.console", str(descriptor), endpoint, region]
+        environment = environment | {TOKEN_VARIABLE: self.token}
+        return Command("console", arguments, logs / "console.log", (descriptor,), environment)
+
+
+def _listen(host: str, port: int | None, preferred: int) -> socket.socket:
+    if port is None:
+        with contextlib.suppress(OSError, OverflowError):
+            return socket.create_server((host, preferred))
+    try:
+        return socket.create_server((host, port or 0))
+    except (OSError, OverflowError):
+        raise CommandError(f"The console cannot use port {port}; name another with --console-port.") from None

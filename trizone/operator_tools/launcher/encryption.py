@@ -1,0 +1,81 @@
+"""Finds or creates the encryption key file of `trizone up`. A cluster remembers it, or that it uses KMS."""
+
+from __future__ import annotations
+
+import os
+import sys
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+from trizone.cluster.encryption.key_file import KeyFileError, create_key_file, read_keys
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.settings import Settings
+from trizone.errors import CommandError
+from trizone.operator_tools.launcher.composition import overridden
+from trizone.operator_tools.launcher.options import UpOptions
+from trizone.toolkit.client.users import default_key_file
+from trizone.toolkit.local.data_directory import REGIONS_FILE, ClusterFile, DataDirectory, clusters_in
+
+SETTING = "encryption_key_file"
+SUFFIX = ".encryption-keys"
+
+
+def with_key_file(directory: DataDirectory, cluster: ClusterFile, options: UpOptions) -> ClusterFile:
+    """The cluster with its usable key file or `uses_kms`, if it is encrypted or is to be. Raises CommandError."""
+    named = options.encryption_key_file or options.settings.get(SETTING)
+    root = directory.path.parent if (directory.path.parent / REGIONS_FILE).exists() else directory.path
+    if endpoint := options.settings.get("kms_endpoint"):
+        if options.encrypt or named:
+            raise CommandError("Choose either a key file (--encrypt, --encryption-key-file) or kms_endpoint.")
+        overridden(Settings(cluster_id="-"), {"kms_endpoint": endpoint})  # a malformed one is not remembered
+        return replace(cluster, uses_kms=not cluster.encryption_key)  # auto-admin knows which service the tables need
+    known = cluster if cluster.encryption_key or cluster.uses_kms or named else _encrypted_region(root) or cluster
+    if known.uses_kms:
+        raise CommandError(
+            f"The cluster in {directory} uses KMS, so every start needs --set kms_endpoint=URL and the other kms_ "
+            "settings, without --encrypt. For a cluster without KMS, name a new data directory with --data."
+        )
+    if not (options.encrypt or named or known.encryption_key):
+        return cluster
+    path = Path(named or known.encryption_key_file or _default_path(root, cluster, options)).absolute()
+    if Path(os.path.realpath(path)).is_relative_to(os.path.realpath(root)):
+        raise CommandError(f"The encryption key file {path} must not lie in the data directory, which it encrypts.")
+    if known.encryption_key and not os.path.exists(path):
+        raise CommandError(
+            f"The cluster in {directory} is encrypted, and its key file {path} is missing. Its data cannot be read "
+            "without that file: put it back, or name its place with --encryption-key-file."
+        )
+    try:
+        if not os.path.lexists(path):
+            create_key_file(path, SystemRandom())
+            if named:  # perhaps a mistyped name
+                with suppress(OSError):
+                    print(f"{path} did not exist, so it was created with a new key.", file=sys.stderr, flush=True)
+        default_key = read_keys(path)[0].id
+    except KeyFileError as error:
+        raise CommandError(str(error)) from None
+    if known.encryption_key not in ("", default_key):
+        raise CommandError(
+            f"{path} is not the key file of the cluster in {directory}, which has the key {known.encryption_key}; "
+            "name that file with --encryption-key-file. Another key file needs a new data directory (--data)."
+        )
+    return replace(cluster, encryption_key_file=str(path), encryption_key=default_key)
+
+
+def _encrypted_region(root: Path) -> ClusterFile | None:
+    """The regions of one data directory share a file, so that each can restore the backups of the others."""
+    regions = [each.cluster() for each in clusters_in(root)] if any(root.glob("*/cluster.json")) else []
+    encrypted = [each for each in regions if each is not None and (each.encryption_key or each.uses_kms)]
+    return max(encrypted, key=lambda each: os.path.exists(each.encryption_key_file), default=None)
+
+
+def _default_path(root: Path, cluster: ClusterFile, options: UpOptions) -> Path:
+    if options.ephemeral:
+        return root.parent / f"cluster{SUFFIX}"
+    if options.container:
+        raise CommandError(
+            "A key file inside the container would be lost with it, and the data too: mount another volume, and name a "
+            "file there with --encryption-key-file or TRIZONE_ENCRYPTION_KEY_FILE."
+        )
+    return default_key_file(cluster.cluster_id).with_suffix(SUFFIX)

@@ -1,0 +1,130 @@
+"""What `trizone up` prints when it is ready. Every command in it can be pasted into another terminal."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+import socket
+import sys
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from trizone.operator_tools.launcher.options import UpOptions
+from trizone.toolkit.local.ports import ALL_ADDRESSES
+from trizone.toolkit.terminal.text import command_line, counted
+
+
+@dataclass(frozen=True)
+class Started:
+    """A cluster that is ready."""
+
+    region: str
+    endpoint: str
+    data: Path
+    nodes: int
+    enforces: bool
+    certificates: Path | None
+    console: str = ""
+    encryption_key_file: str = ""
+    dax: str = ""
+
+
+def say(line: str) -> None:
+    """Print a progress line to standard error."""
+    with contextlib.suppress(OSError):  # a terminal that went away is no reason to stop
+        print(line, file=sys.stderr, flush=True)
+
+
+def announce_ready(text: str, on_ready: Callable[[], None]) -> None:
+    """Print the greeting and call `on_ready`, also if nobody reads the output any more."""
+    with contextlib.suppress(OSError):
+        print(text, flush=True)
+    on_ready()
+
+
+def greeting(cluster: Started, options: UpOptions) -> str:
+    """For a cluster of one region."""
+    shape = f"{counted(cluster.nodes, 'storage node')} in 3 zones, {counted(options.routers, 'router')}"
+    shape += ", all in one process" if options.single_process else ""
+    place = "data is gone when it stops" if options.ephemeral else f"data in {cluster.data}"
+    keys = "" if cluster.enforces else f',\n{"":30}aws_access_key_id="any", aws_secret_access_key="any"'
+    bundle = cluster.certificates and shlex.quote(str(cluster.certificates / "ca.pem"))
+    return _paragraphs(
+        f"Trizone is ready at {cluster.endpoint}  ({shape}; {place})",
+        cluster.console and f"The console is at {cluster.console}",
+        cluster.dax and f"DAX clients connect to {cluster.dax}",
+        _access([cluster], options),
+        f"    export AWS_CA_BUNDLE={bundle}" if bundle else "",
+        "    import boto3\n"
+        f'    dynamodb = boto3.resource("dynamodb", endpoint_url="{cluster.endpoint}", '
+        f'region_name="{cluster.region}"{keys})',
+        _encryption([cluster], options),
+        _archive(options),
+        _next_steps(["status"], cluster.data, options),
+    )
+
+
+def regions_greeting(clusters: Sequence[Started], options: UpOptions) -> str:
+    """For the regions that one launcher runs."""
+    first, width = clusters[0], max(len(cluster.region) for cluster in clusters)
+    return _paragraphs(
+        f"Trizone is ready at {first.endpoint}  (region {first.region}; each region is a cluster of its own)",
+        "\n".join(f"    {cluster.region:<{width}}  {cluster.endpoint}" for cluster in clusters),
+        "\n".join(f"The console is at {each.console}  (region {each.region})" for each in clusters if each.console),
+        "\n".join(f"DAX clients connect to {each.dax}  (region {each.region})" for each in clusters if each.dax),
+        "A table gets a replica in another region by UpdateTable with ReplicaUpdates.",
+        _access(clusters, options),
+        _encryption(clusters, options),
+        _archive(options),
+        _next_steps(["regions", "status"], first.data.parent if len(clusters) > 1 else first.data, options),
+    )
+
+
+def _paragraphs(*paragraphs: str) -> str:
+    return "\n\n".join(filter(None, paragraphs))
+
+
+def _access(clusters: Sequence[Started], options: UpOptions) -> str:
+    creating = [
+        _command(["user", "create", "root", "--admin"], each.data, options) for each in clusters if each.enforces
+    ]
+    if not creating:
+        return (
+            "Authentication is not enforced: anyone who reaches the port has full access." if options.container else ""
+        )
+    return _paragraphs(
+        "It listens on all addresses of this machine." if options.host == ALL_ADDRESSES else "",
+        "Requests must be signed. If you have no user yet, create one and export the two variables that this prints:",
+        "\n".join(creating),
+    )
+
+
+def _encryption(clusters: Sequence[Started], options: UpOptions) -> str:
+    if options.settings.get("kms_endpoint"):
+        text = "All tables are encrypted with the keys of kms_endpoint."
+        return text if options.ephemeral else f"{text} Every start needs the same kms_ settings."
+    files = " and ".join(sorted({cluster.encryption_key_file for cluster in clusters} - {""}))
+    if not files or options.ephemeral:
+        return files and "All tables are encrypted."
+    return f"All tables are encrypted with the keys in {files}\nKeep a copy: without it, all data and backups are lost."
+
+
+def _archive(options: UpOptions) -> str:
+    if options.ephemeral or "archive" in options.settings:
+        return ""
+    return "Backups go to the data directory: they undo mistakes, not a lost disk. --set archive=URL moves them."
+
+
+def _next_steps(status: Sequence[str], data: Path, options: UpOptions) -> str:
+    commands = [status, ["logs"], ["stop"]] if options.detach else [status]
+    return _paragraphs(
+        "\n".join(_command(words, data, options) for words in commands),
+        "It runs in the background." if options.detach else "Ctrl-C stops it.",
+    )
+
+
+def _command(words: Sequence[str], data: Path, options: UpOptions) -> str:
+    # Docker's default host name is the container's id.
+    prefix = f"docker exec {shlex.quote(socket.gethostname())} " if options.container else ""
+    return f"    {prefix}{command_line(*words, '--data', data)}"

@@ -1,0 +1,77 @@
+"""Readiness checks over HTTP, like those of a load balancer or monitor."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import ssl
+from collections.abc import Callable, Sequence
+
+from trizone.toolkit.local.data_directory import ProcessRecord
+
+PAUSE_S = 0.03
+TIMEOUT_S = 1.0
+_AUTO_ADMIN = re.compile(rb"^trizone_autoadmin_(nodes_live|leads|leader_known) (\d+)", re.MULTILINE)
+
+
+async def http_get(address: str, path: str, *, https: bool = False) -> bytes | None:
+    """The body that GET `path` at `address` gives with status 200 within a second, else None."""
+    host, _, port = address.rpartition(":")
+    try:
+        async with asyncio.timeout(TIMEOUT_S):
+            reader, writer = await asyncio.open_connection(host, int(port), ssl=_unverified() if https else None)
+            try:
+                lines = f"Host: {address}\r\nConnection: close\r\nx-trizone-health: 1\r\n"  # see HEALTH_HEADER
+                writer.write(f"GET {path} HTTP/1.1\r\n{lines}\r\n".encode())
+                answer = await reader.read()
+            finally:
+                writer.close()
+    except (OSError, TimeoutError):
+        return None
+    head, _, body = answer.partition(b"\r\n\r\n")
+    return body if head.split()[1:2] == [b"200"] else None
+
+
+def _unverified() -> ssl.SSLContext:
+    """Skips certificate verification: the check is local and sends no secret."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
+
+
+async def is_ready(process: ProcessRecord, nodes: int) -> bool:
+    """Whether a process is ready. A router must answer clients. Auto-admin's leader needs reports from `nodes` nodes,
+    and the other members must follow it.
+    """
+    if await http_get(process.metrics, "/readyz") is None:
+        return False
+    match process.role:
+        case "autoadmin":
+            told = dict(_AUTO_ADMIN.findall(await http_get(process.metrics, "/metrics") or b""))
+            if int(told.get(b"leads", 0)):
+                return int(told.get(b"nodes_live", 0)) >= nodes
+            return bool(int(told.get(b"leader_known", 0)))
+        case "router":
+            return await http_get(process.address, "/", https=process.https) is not None
+    return True
+
+
+async def wait_until_ready(
+    processes: Sequence[ProcessRecord], waiting: list[ProcessRecord], is_unfit: Callable[[str], bool] = lambda _: False
+) -> None:
+    """Wait until all processes are ready, except those that `is_unfit` names. `waiting` tracks the remaining ones."""
+    waiting[:] = processes
+    while waiting:
+        waiting[:] = [process for process in waiting if not is_unfit(process.name)]
+        nodes = sum(process.role == "storagenode" and not is_unfit(process.name) for process in processes)
+        ready = await asyncio.gather(*(is_ready(process, nodes) for process in waiting))
+        waiting[:] = [process for process, done in zip(waiting, ready, strict=True) if not done]
+        if waiting:
+            await asyncio.sleep(PAUSE_S)
+
+
+async def wait_until_served(endpoint: str) -> None:
+    """Wait until a router answers at this URL."""
+    scheme, _, address = endpoint.partition("://")
+    while await http_get(address, "/", https=scheme == "https") is None:  # noqa: ASYNC110
+        await asyncio.sleep(PAUSE_S)

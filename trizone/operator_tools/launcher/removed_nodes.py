@@ -1,0 +1,30 @@
+"""Finds the storage nodes of `trizone up` that `trizone node remove` took out of the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.wire import common_pb2
+from trizone.operator_tools.launcher.composition import ProcessSpec
+from trizone.storagenode.identity import FILE_NAME, Identity
+from trizone.toolkit.client.cluster_client import survey_as_operator
+
+
+async def removed_nodes(members: Sequence[ProcessSpec]) -> list[StorageNodeSettings]:
+    """Nodes are matched by the id on their disk: with an empty folder, a node of the same name is a new one."""
+    nodes = [member.settings for member in members if isinstance(member.settings, StorageNodeSettings)]
+    admins = [member.record.address for member in members if member.record.role == "autoadmin"]
+    survey = await survey_as_operator(nodes[0], admins, ())
+    removed = {node.node for node in common_pb2.CatalogUpdate.FromString(survey.catalog).nodes if node.removed}
+    return [node for node in nodes if _id_in(Path(node.data)) in removed]
+
+
+def _id_in(folder: Path) -> int | None:
+    try:
+        return msgspec.json.decode((folder / FILE_NAME).read_bytes(), type=Identity).node
+    except (OSError, msgspec.DecodeError):
+        return None

@@ -1,0 +1,238 @@
+"""Supervises one child process: starts it, restarts it when it dies, and stops it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from trizone.cluster.configuration import PREFIX
+from trizone.cluster.system.processes import guarding
+from trizone.dynamo.backoff import Backoff
+from trizone.toolkit.local.parent import PARENT_VARIABLE
+
+STEADY_S = 30.0
+"""A process that ran this long was healthy, so its backoff resets."""
+PAUSE_FIRST_S = 0.25
+PAUSE_MAX_S = 5.0
+LOOP_AFTER = 4
+"""This many consecutive early exits count as a crash loop."""
+BAD_SETTINGS = 2
+"""The exit code of a service that cannot use its settings or data. On the first start it ends the run, unless the
+cluster works without that process.
+"""
+
+CANNOT_BE_STARTED = 1
+
+
+class RestartDelay:
+    """The delay before a restart: zero at first, then increasing."""
+
+    def __init__(self) -> None:
+        self.deaths = 0
+
+    def after(self, lived_s: float) -> float:
+        """Seconds to wait after the process ran for `lived_s`."""
+        self.deaths = 1 if lived_s >= STEADY_S else self.deaths + 1
+        return 0.0 if self.deaths == 1 else Backoff(PAUSE_FIRST_S, PAUSE_MAX_S).delay(self.deaths - 2)
+
+    @property
+    def looping(self) -> bool:
+        """Whether to report a crash loop now."""
+        return self.deaths % LOOP_AFTER == 0
+
+
+@dataclass(frozen=True)
+class Command:
+    """A child's command line, output file and inherited descriptors. `spare`: the cluster works without it."""
+
+    name: str
+    arguments: Sequence[str]
+    log: Path
+    inherit: tuple[int, ...] = ()
+    environment: Mapping[str, str] = field(default_factory=dict)
+    spare: bool = False
+
+
+def how_it_ended(code: int) -> str:
+    """An exit code of a child, in words."""
+    if code >= 0:
+        return f"ended with exit code {code}"
+    with contextlib.suppress(ValueError):
+        return f"was ended by {signal.Signals(-code).name}"
+    return f"was ended by signal {-code}"
+
+
+def last_line(log: Path) -> str:
+    """The last non-blank line of a log, or an empty string."""
+    try:
+        with log.open("rb") as file:
+            file.seek(max(0, file.seek(0, os.SEEK_END) - 4096))
+            lines = file.read().decode("utf-8", "replace").split("\n")
+    except OSError:
+        return ""
+    return next((line.strip() for line in reversed(lines) if line.strip()), "")
+
+
+def on_signals(stop: Callable[[], None]) -> None:
+    """Call `stop` when the process is asked to end."""
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        loop.add_signal_handler(number, stop)
+
+
+def _inherited() -> dict[str, str]:
+    """The environment without setting variables: a child takes all its settings from its file."""
+    return {name: value for name, value in os.environ.items() if not name.startswith(PREFIX)}
+
+
+class Child:
+    """A process that is kept running.
+
+    `say` gets one line per event for the terminal, and `changed` is called when `pid` changes. Await `run` in a task.
+    It returns after `stop`, or when the process cannot use its settings; `failure` then has the reason. A spare process
+    is retried instead, with the reason in `unfit`.
+    """
+
+    def __init__(self, command: Command, say: Callable[[str], None], changed: Callable[[], None]) -> None:
+        self.command = command
+        self.pid: int | None = None
+        self.failure: str | None = None
+        self.unfit = ""
+        self._say = say
+        self._changed = changed
+        self._backoff = RestartDelay()
+        self._process: asyncio.subprocess.Process | None = None
+        self._stopping = asyncio.Event()
+        self._may_run = asyncio.Event()
+        self._may_run.set()
+        self._killed_on_purpose = self._frozen = False
+
+    async def run(self) -> None:
+        """Keep the process running until `stop`."""
+        lives = 0
+        while await self._may_run.wait() and not self._stopping.is_set():
+            started, self._killed_on_purpose = time.monotonic(), False
+            try:
+                code = await self._live()
+            except OSError as error:  # no room for the log, or for another process
+                self._say(f"{self.command.name} cannot be started: {error.strerror}.")
+                code = CANNOT_BE_STARTED
+            lives += 1
+            if self._stopping.is_set():
+                return
+            if self._killed_on_purpose:
+                self._say(f"{self.command.name} was killed by a fault; it starts again when the fault ends.")
+                continue
+            if code == BAD_SETTINGS and lives == 1 and not self.command.spare:
+                self.failure = self._sentence()
+                return
+            if code == BAD_SETTINGS and self.command.spare:
+                self._does_not_run(self._sentence())
+                pause = PAUSE_MAX_S
+            else:
+                pause = self._backoff.after(time.monotonic() - started)
+                self._report(code, pause)
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._stopping.wait(), pause)
+
+    def _sentence(self) -> str:
+        return last_line(self.command.log) or f"{self.command.name} cannot use its settings."
+
+    def _does_not_run(self, why: str) -> None:
+        """Report the failure once: it persists until the operator acts."""
+        if why != self.unfit:
+            self._say(
+                f"{self.command.name}: {why} The others run without it; it is tried again every {PAUSE_MAX_S:g} s."
+            )
+        self.unfit = why
+        self._changed()
+
+    async def _live(self) -> int:
+        """Run the process once. Returns its exit code, or the negated signal number."""
+        descriptor = os.open(self.command.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
+        try:
+            # A session of its own: Ctrl-C reaches the launcher only, which stops everything in order.
+            self._process = await asyncio.create_subprocess_exec(
+                *self.command.arguments,
+                stdin=asyncio.subprocess.DEVNULL,
+                stdout=descriptor,
+                stderr=descriptor,
+                start_new_session=True,
+                pass_fds=self.command.inherit,
+                env={**_inherited(), **self.command.environment, PARENT_VARIABLE: str(os.getpid())},
+            )
+        finally:
+            os.close(descriptor)
+        if self._stopping.is_set():  # `stop` was called during the start
+            self._send(signal.SIGTERM)
+        elif self._killed_on_purpose or self._frozen:  # or `hold` was
+            self._send(signal.SIGKILL if self._killed_on_purpose else signal.SIGSTOP)
+        self._set_pid(self._process.pid)
+        ended = asyncio.ensure_future(self._process.wait())
+        with guarding(self._process.pid):
+            await asyncio.wait([ended], timeout=STEADY_S)
+            if not ended.done():
+                self.unfit = ""
+            code = await ended
+        self._set_pid(None)
+        return code
+
+    def _set_pid(self, pid: int | None) -> None:
+        self.pid = pid
+        self._changed()
+
+    def _report(self, code: int, pause: float) -> None:
+        name, log = self.command.name, self.command.log
+        when = f"in {pause:g} s" if pause else "now"
+        if self._backoff.looping:
+            self._say(f"{name} has died {self._backoff.deaths} times; look at {log}.")
+        reason = f" ({last_line(log)})" if code > 0 else ""
+        self._say(f"{name} {how_it_ended(code)}{reason}; starting it again {when}.")
+
+    async def hold(self, *, killed: bool, frozen: bool) -> None:
+        """Keep the process down or suspended for an injected fault, or let it run."""
+        if self._stopping.is_set():
+            return
+        if killed:
+            self._may_run.clear()
+            self._killed_on_purpose = True
+            self._send(signal.SIGKILL)
+            if self._process is not None:
+                await self._process.wait()
+        else:
+            self._may_run.set()
+        if frozen != self._frozen:
+            self._frozen = frozen
+            self._send(signal.SIGSTOP if frozen else signal.SIGCONT)
+
+    async def stop(self, grace_s: float) -> None:
+        """Terminate the process, kill it after `grace_s`, and wait for its exit."""
+        await self.hold(killed=False, frozen=False)
+        self._stopping.set()
+        process = self._process
+        if process is None or process.returncode is not None:
+            return
+        self._send(signal.SIGTERM)
+        try:
+            await asyncio.wait_for(process.wait(), grace_s)
+        except TimeoutError:
+            self._say(f"{self.command.name} did not stop within {grace_s:g} s and is ended.")
+            self.kill()
+            await process.wait()
+
+    def kill(self) -> None:
+        """End the process at once."""
+        self._stopping.set()
+        self._may_run.set()
+        self._send(signal.SIGKILL)
+
+    def _send(self, number: signal.Signals) -> None:
+        if self._process is not None and self._process.returncode is None:
+            with contextlib.suppress(ProcessLookupError):
+                self._process.send_signal(number)

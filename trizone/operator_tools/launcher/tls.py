@@ -1,0 +1,48 @@
+"""The certificates of `trizone up --tls`."""
+
+from __future__ import annotations
+
+import socket
+from pathlib import Path
+
+import msgspec
+
+from trizone.cluster.security.access import AUTO_ADMIN, OPERATOR, ROUTER, STORAGE_NODE
+from trizone.cluster.settings import RouterSettings
+from trizone.operator_tools.launcher.composition import ProcessSpec
+from trizone.toolkit.client.operator_access import files_of
+from trizone.toolkit.local.ports import ALL_ADDRESSES, HOST
+
+HOSTS = ("localhost", "127.0.0.1", "::1")
+"""The endpoint's host names for local clients."""
+
+
+def make_certificates(folder: Path, cluster_id: str, host: str = HOST) -> None:
+    """An authority, if the folder has none, and new certificates for all roles and for HTTPS. Raises CommandError."""
+    from trizone.toolkit.local.certificates import (
+        HTTPS,
+        new_authority,
+        new_certificate,
+        now,
+        read_authority,
+        write_pair,
+    )
+
+    if not (folder / "ca.pem").exists():
+        write_pair(folder, "ca", new_authority(cluster_id, now()))
+    authority, identity = read_authority(folder)
+    for role in (ROUTER, STORAGE_NODE, AUTO_ADMIN, OPERATOR):
+        write_pair(folder, role, new_certificate(authority, identity, role, role, (), now()))
+    hosts = list(dict.fromkeys([*HOSTS, socket.gethostname() if host == ALL_ADDRESSES else host]))
+    write_pair(folder, HTTPS, new_certificate(authority, identity, HTTPS, HTTPS, hosts, now()))
+
+
+def secured(member: ProcessSpec, folder: Path) -> ProcessSpec:
+    """The member with the certificates of its role."""
+    settings = msgspec.structs.replace(member.settings, **files_of(folder, member.record.role))
+    if isinstance(settings, RouterSettings):
+        settings = msgspec.structs.replace(
+            settings, https_certificate=f"{folder}/https.pem", https_key=f"{folder}/https-key.pem"
+        )
+        member.record.https = True
+    return ProcessSpec(member.record, settings)

@@ -1,0 +1,72 @@
+"""Removes from a cluster's status all that can hold an item's key or value. Pure."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import fields, replace
+from datetime import UTC, datetime
+from typing import Final
+
+import msgspec
+
+from trizone.cluster.catalog.jobs import Job
+from trizone.cluster.shown_settings import HIDDEN
+from trizone.toolkit.client.status_model import PartitionStatus, Status
+
+HASH_DIGITS_SHOWN: Final = 4
+"""Enough to compare the partitions' shares, and too few to confirm a guess of the key at which one was split."""
+_DATA: Final = re.compile(r"""\bb'(?:[^'\\]|\\.)*'|\bb"(?:[^"\\]|\\.)*"|\b[0-9a-f]{16,}\b""")
+"""Bytes as an error quotes them, and keys or their hashes in hexadecimal."""
+
+
+def public_status(status: Status) -> dict[str, object]:
+    """Return the members of status.json."""
+    members = {field.name: getattr(status, field.name) for field in fields(status) if field.name != "events"}
+    return members | {
+        "partitions": [_partition(each) for each in status.partitions],
+        "sealed_partitions": [_partition(each) for each in status.sealed_partitions],
+        "jobs": {id_: _job(job) for id_, job in status.jobs.items()},
+        "problems": [
+            replace(each, detail=_without_data(each.detail), remedy=_without_data(each.remedy))
+            for each in status.problems
+        ],
+        "silent": sorted(status.silent),
+    }
+
+
+def public_events(status: Status) -> list[dict[str, str]]:
+    """Return the events that all members of auto-admin remember, oldest first."""
+    return [{"time": iso_time(time), "text": _without_data(text)} for time, text in sorted(status.events)]
+
+
+def iso_time(seconds: float) -> str:
+    """Return a Unix time in ISO 8601."""
+    return datetime.fromtimestamp(seconds, UTC).isoformat(timespec="milliseconds")
+
+
+def _partition(partition: PartitionStatus) -> dict[str, object]:
+    members: dict[str, object] = msgspec.to_builtins(partition)
+    del members["keys"]  # a split within an item collection lies at a sort key
+    members["range"] = [each[:HASH_DIGITS_SHOWN] for each in partition.range]
+    members["unsplittable"] = _without_data(partition.unsplittable)
+    return members
+
+
+def _job(job: Job) -> dict[str, object]:
+    """Leave out the checkpoints, which are keys, and the note and details, which may quote an imported row."""
+    has_code = job.state == "FAILED" and re.fullmatch(r"[A-Z][A-Za-z0-9]+", job.failure_code)
+    return {
+        "kind": job.kind,
+        "subject": job.subject,
+        "state": job.state,
+        "started": job.started,
+        "ended": job.ended or None,
+        "fraction": job.fraction,
+        "owner": job.owner,
+        "attempts": job.attempts,
+        "failure_code": job.failure_code if has_code else None,
+    }
+
+
+def _without_data(text: str) -> str:
+    return _DATA.sub(HIDDEN, text)

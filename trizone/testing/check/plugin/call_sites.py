@@ -1,0 +1,127 @@
+"""Tells the application's code from tests and libraries, and finds the application's frames on a stack."""
+
+from __future__ import annotations
+
+import os
+import re
+import sysconfig
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import cache
+from inspect import CO_OPTIMIZED
+from pathlib import Path
+from types import CodeType, FrameType
+from typing import Final, Literal, NamedTuple
+
+TEST_FOLDERS: Final = frozenset(("test", "tests", "testing", "__tests__"))
+_TEST_FILE: Final = re.compile(r"(test_.*|.*_tests?|tests?|conftest)\.py")
+_TEARDOWNS: Final = ("tearDown", "asyncTearDown")
+"""unittest runs these as a part of the test."""
+_INSTALLED: Final = frozenset(("site-packages", "dist-packages"))
+_OWN_FOLDER: Final = str(Path(__file__).parents[3]) + os.sep
+_STANDARD_LIBRARY: Final = sysconfig.get_path("stdlib") + os.sep
+
+
+class SourceFile(NamedTuple):
+    """A file's role, and its name in the report."""
+
+    role: Literal["application", "test", "library"]
+    name: str = ""
+
+
+class CallerFrame(NamedTuple):
+    """A frame of the application, and the line at which it was when the stack was read."""
+
+    frame: FrameType
+    file: str
+    line: int
+
+
+class CallSites:
+    """`test_files` takes the files that pytest has collected, whatever their names."""
+
+    def __init__(self, root: Path) -> None:
+        self.test_files: set[str] = set()
+        self._root = root
+        self._files: dict[str, SourceFile] = {}
+
+    def callers(self, frame: FrameType | None) -> tuple[list[CallerFrame], bool]:
+        """Return the application's frames, outermost first, and whether test code has called that one.
+
+        The search ends with the thread or task. There are none if the innermost code outside the libraries is a test's
+        or a fixture's.
+        """
+        found: list[CallerFrame] = []
+        is_test_inside = False
+        while frame is not None:
+            role, name = self._file(frame.f_code.co_filename)
+            if role == "application" and _module(frame.f_back).startswith("_pytest."):
+                role = "test"  # a fixture in a plugin
+            if role == "library":
+                if frame.f_code.co_name == "_run" and _module(frame) == "asyncio.events":
+                    break  # whoever runs the event loop need not have started this task
+                if (
+                    frame.f_code.co_name == "_call_unwatched"
+                    and _module(frame) == "trizone.testing.check.plugin.results"
+                ):
+                    return found[::-1], True  # a handler's second call is no part of its first
+                # A test's patch of botocore, as is common with moto, is not the author of the request.
+                is_test_inside &= not (frame.f_code.co_name == "_api_call" and _module(frame) == "botocore.client")
+            elif role == "test" and not found:
+                is_test_inside = True
+            elif role == "test" or is_test_inside:
+                return [] if frame.f_code.co_name in _TEARDOWNS else found[::-1], True
+            elif not (found and found[-1].frame.f_code.co_name.startswith("<") and found[-1].file == name):
+                found.append(CallerFrame(frame, name, frame.f_lineno))
+            else:  # a comprehension is a part of its function
+                found[-1] = found[-1]._replace(frame=frame)
+            frame = frame.f_back
+        return found[::-1], is_test_inside
+
+    def _file(self, filename: str) -> SourceFile:
+        if (known := self._files.get(filename)) is None:
+            known = self._files[filename] = self._classify(filename)
+        return known
+
+    def _classify(self, filename: str) -> SourceFile:
+        path = Path(os.path.normpath(self._root / filename))
+        if _INSTALLED.intersection(path.parts):
+            # The project may be installed, as by tox. Then its source is here too.
+            inner = path.parts[max(at for at, part in enumerate(path.parts) if part in _INSTALLED) + 1 :]
+            sources = (self._root.joinpath(folder, *inner) for folder in ("", "src"))
+            if (source := next(filter(os.path.isfile, sources), None)) is None:
+                return SourceFile("library")
+            path = source
+        elif filename.startswith(("<", _OWN_FOLDER, _STANDARD_LIBRARY)) or path.suffix != ".py":
+            return SourceFile("library")
+        name = os.path.relpath(path, self._root)
+        folders = (self._root.name, *Path(name).parts[:-1]) if path.is_relative_to(self._root) else Path(name).parts
+        is_test = str(path) in self.test_files or _TEST_FILE.fullmatch(path.name) or TEST_FOLDERS.intersection(folders)
+        return SourceFile("test" if is_test else "application", name)
+
+
+def qualified_name(code: CodeType) -> str:
+    """Return a function's name with its classes. Python 3.10 gets the same, so that all versions share a baseline."""
+    if name := getattr(code, "co_qualname", ""):
+        return name
+    return _qualified_names(code.co_filename).get((code.co_name, code.co_firstlineno), code.co_name)
+
+
+@cache
+def _qualified_names(filename: str) -> dict[tuple[str, int], str]:
+    """Return the qualified names in a source file, by each function's plain name and first line."""
+    with suppress(OSError, SyntaxError, ValueError):
+        return dict(_nested_names(compile(Path(filename).read_bytes(), filename, "exec", dont_inherit=True), ""))
+    return {}
+
+
+def _nested_names(outer: CodeType, prefix: str) -> Iterator[tuple[tuple[str, int], str]]:
+    for code in outer.co_consts:
+        if isinstance(code, CodeType):
+            name = prefix + code.co_name
+            yield (code.co_name, code.co_firstlineno), name
+            yield from _nested_names(code, f"{name}.<locals>." if code.co_flags & CO_OPTIMIZED else f"{name}.")
+
+
+def _module(frame: FrameType | None) -> str:
+    return str(frame.f_globals.get("__name__", "")) if frame is not None else ""

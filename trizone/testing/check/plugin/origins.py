@@ -1,0 +1,168 @@
+"""Labels each DynamoDB request of a checked suite with its `Origin`, and gathers what only this process can see."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from copy import deepcopy
+from functools import partial
+from itertools import count
+from json import dumps
+from types import FrameType
+from typing import Any, Final, Literal, TypeAlias
+
+from trizone.testing.check.model import REMAINDERS, Ending, Origin, Trial
+from trizone.testing.check.plugin.call_sites import CallerFrame, CallSites, qualified_name
+from trizone.testing.check.plugin.results import ReturnWatch, WatchedReply
+from trizone.testing.redirect.patches import Patches
+
+TRIGGER_MODULE: Final = "trizone.testing.handlers.thread_sink"
+_Method: TypeAlias = Callable[..., Any]
+_STARTED_BY: Final = ContextVar[tuple[CallerFrame, ...]]("trizone_started_by", default=())
+"""The application's frames that have started this task, or given this work to a thread."""
+_REQUEST: Final = ContextVar("trizone_request", default="")
+
+
+class Origins:
+    """Call `begin` before each test and `end` after it. While `is_paused`, all requests count as the test's own."""
+
+    def __init__(self, sites: CallSites, patches: Patches) -> None:
+        self.is_paused = True
+        self._sites = sites
+        self._numbers = count()
+        self._calls: dict[FrameType, str] = {}
+        self._stacks: dict[str, list[FrameType]] = {}
+        self._looked: dict[str, bool] = {}
+        self._returns: ReturnWatch | None = None
+        self._repeats: Trial | None = None
+        for module, client in (("botocore.client", "BaseClient"), ("aiobotocore.client", "AioBaseClient")):
+            patches.wrap(module, f"{client}._make_api_call", self._call_api)
+        patches.wrap("concurrent.futures.thread", "ThreadPoolExecutor.submit", self._submit)
+        patches.wrap("asyncio.base_events", "BaseEventLoop.create_task", self._create_task)
+
+    def begin(self, trial: Trial | None, *, is_rerun: bool) -> None:
+        """Start to label a test's requests. Only a rerun is watched closely, since that takes time."""
+        self.is_paused, self._returns = False, ReturnWatch() if is_rerun else None
+        self._repeats = trial if trial and trial.kind == "duplicate-batch" else None
+
+    def end(self) -> tuple[dict[str, bool], dict[str, list[Ending | None]]]:
+        """Return `RecordedRun.looked` and `RecordedRun.endings`."""
+        known = self._returns.endings if self._returns else {}
+        found = self._looked, {request: list(map(known.get, frames)) for request, frames in self._stacks.items()}
+        if self._returns is not None:
+            self._returns.close()
+        self.is_paused, self._returns, self._calls, self._stacks, self._looked = True, None, {}, {}, {}
+        return found
+
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        """Treat the block's requests as the test's own."""
+        before, self.is_paused = self.is_paused, True
+        try:
+            yield
+        finally:
+            self.is_paused = before
+
+    def header(self, port: int) -> str:
+        """Return the `Origin` of the request that this thread is preparing, as ASCII."""
+        origin = Origin(port=port)
+        _REQUEST.set("")
+        if callers := self._callers():
+            (entry, _, _), (inner, file, line), request = callers[0], callers[-1], str(next(self._numbers))
+            call, trigger = self._calls.setdefault(entry, request), self._trigger(callers)
+            function, name = qualified_name(inner.f_code), f"{callers[0].file}:{qualified_name(entry.f_code)}"
+            origin = Origin("", file, line, function, call, name, request, trigger, port)
+            if self._returns is not None:
+                self._stacks[request] = [each.frame for each in callers]
+                _REQUEST.set(request)
+        return dumps(vars(origin))
+
+    def _callers(self) -> list[CallerFrame]:
+        if self.is_paused:
+            return []
+        callers, is_complete = self._sites.callers(sys._getframe())
+        if callers and self._returns is not None:
+            self._returns.watch([each.frame for each in callers])
+        return callers if is_complete else [*_STARTED_BY.get(), *callers]
+
+    def _create_task(self, original: _Method, *arguments: Any, **keywords: Any) -> Any:
+        return _started_by(self._callers(), original, *arguments, **keywords)
+
+    def _submit(self, original: _Method, executor: Any, work: _Method, /, *arguments: Any, **keywords: Any) -> Any:
+        if not (callers := self._callers()):
+            return original(executor, work, *arguments, **keywords)
+        if isinstance(work, partial) and getattr(work.func, "__qualname__", "") == "Context.run" and work.args:
+            work = partial(work.func, _started_by, callers, *work.args, **work.keywords)  # as from asyncio.to_thread
+        return original(executor, partial(_started_by, callers, work), *arguments, **keywords)
+
+    def _call_api(self, original: _Method, client: Any, *arguments: Any, **keywords: Any) -> Any:
+        if self._returns is None:
+            return original(client, *arguments, **keywords)
+        _REQUEST.set("")
+        reply = original(client, *arguments, **keywords)
+        return self._awaited(reply) if inspect.iscoroutine(reply) else self._watched(reply)
+
+    async def _awaited(self, reply: Awaitable[Any]) -> Any:
+        return self._watched(await reply)
+
+    def _watched(self, reply: Any) -> Any:
+        if not ((request := _REQUEST.get()) and type(reply) is dict and any(map(reply.get, REMAINDERS))):
+            return reply
+        watched, self._looked[request] = WatchedReply(reply), False
+        watched.on_look = partial(self._looked.__setitem__, request, True)
+        return watched
+
+    def _trigger(self, callers: list[CallerFrame]) -> Literal["", "mapping", "direct"]:
+        """Say whether a stream's handler is running. If a test has called it, this line's trial repeats the call."""
+        if any(each.f_globals.get("__name__") == TRIGGER_MODULE for each in _frames_from(callers[0].frame)):
+            return "mapping"
+        for frame, _, _ in callers:
+            if (arguments := _stream_arguments(frame)) is None:
+                continue
+            # The name leads to the handler with its decorators, which may be what makes it safe to repeat.
+            handler: Any = frame.f_globals.get(name := frame.f_code.co_name)
+            if _is_method(frame):
+                handler = getattr(frame.f_locals.get(frame.f_code.co_varnames[0]), name, None)
+            code = getattr(handler, "__code__", None)
+            called = next((each for each in _frames_from(frame) if each.f_code is code), None)
+            if called is None or frame.f_code.co_flags & (inspect.CO_COROUTINE | inspect.CO_GENERATOR):
+                continue
+            site = self._repeats.site if self._repeats else None
+            if site and (site.file, site.line) == callers[-1][1:] and self._returns is not None:
+                self._repeats = None
+                self._returns.watch([called])
+                with suppress(Exception):  # an event that cannot be copied is used again as it is
+                    arguments[0] = deepcopy(arguments[0])
+                self._returns.after_return[called] = partial(handler, *arguments)
+            return "direct"
+        return ""
+
+
+def _started_by(callers: list[CallerFrame], work: _Method, /, *arguments: Any, **keywords: Any) -> Any:
+    token = _STARTED_BY.set(tuple(callers))
+    try:
+        return work(*arguments, **keywords)
+    finally:
+        _STARTED_BY.reset(token)
+
+
+def _frames_from(frame: FrameType | None) -> Iterator[FrameType]:
+    while frame is not None:
+        yield frame
+        frame = frame.f_back
+
+
+def _is_method(frame: FrameType) -> bool:
+    return frame.f_code.co_varnames[:1] in (("self",), ("cls",))
+
+
+def _stream_arguments(frame: FrameType) -> list[Any] | None:
+    """Return the frame's positional arguments after any `self`, if the first is an event of a DynamoDB stream."""
+    names = frame.f_code.co_varnames[_is_method(frame) : frame.f_code.co_argcount]
+    event = frame.f_locals.get(names[0]) if 0 < len(names) <= 2 else None
+    records = event.get("Records") if type(event) is dict else None
+    is_event = type(records) is list and records and type(records[0]) is dict and "dynamodb" in records[0]
+    return [frame.f_locals.get(name) for name in names] if is_event else None

@@ -1,0 +1,244 @@
+"""The hooks that `pytest --trizone-check` adds: they record each test, and then rerun some. See docs/using/check.md."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any, Final
+
+import pytest
+from _pytest.runner import runtestprotocol
+
+from trizone.testing.check.model import RecordedRun, Trial, exchange_from
+from trizone.testing.check.plugin.call_sites import CallSites
+from trizone.testing.check.plugin.origins import Origins
+from trizone.testing.check.plugin.watchdog import Watchdog
+from trizone.testing.check.report import selector
+from trizone.testing.check.search import Plan, Runner
+from trizone.testing.check.session import CheckOptions, CheckSession
+from trizone.testing.redirect.run import SuiteRun
+from trizone.toolkit.terminal.text import counted
+
+TRIALS: Final = 3
+REPEATS: Final = 3
+OUTPUT_MAX: Final = 20_000
+SLIPS: Final = (KeyError, IndexError, TypeError, AttributeError, StopIteration, UnboundLocalError, ZeroDivisionError)
+"""The exceptions that code seldom raises on purpose."""
+NO_SITES: Final = (
+    "Warning: the application made no request that could be checked. Requests of tests, of fixtures and of code in "
+    "folders named test or tests are never disturbed."
+)
+ENDED_EARLY: Final = "Nothing was checked, because the first run of the tests has ended early."
+_PYTEST_SECTION: Final = re.compile(rb"^\[(?:tool[.:])?pytest\b", re.MULTILINE)
+_SILENCED: Final = ("pytest_runtest_logreport", "pytest_exception_interact")
+
+
+def register_check(
+    config: pytest.Config, run: SuiteRun, report: str = "", baseline: str = "", only: Sequence[str] = ()
+) -> None:
+    """Add the check to this run of pytest. Raises pytest.UsageError for a bad option."""
+    root = config.invocation_params.dir
+    for option, file in (("report", report), ("baseline", baseline)):
+        if file in config.invocation_params.args and _has_lost_its_configuration(config, root / file):
+            raise pytest.UsageError(
+                f"pytest has taken {file} for a test, and so has not read this project's configuration. "
+                f"Write --trizone-{option}={file}, with the equals sign."
+            )
+    files = (root / each if each else None for each in (report, baseline))
+    try:
+        session = CheckSession(CheckOptions(root, next(files), next(files), tuple(only)))
+    except ValueError as error:
+        raise pytest.UsageError(str(error)) from None
+    config.pluginmanager.register(CheckPlugin(run, session), "trizone-check")
+
+
+def _has_lost_its_configuration(config: pytest.Config, file: Path) -> bool:
+    """pytest looks for its configuration beside every argument that names a file, before it knows plugins' options."""
+    folder = config.invocation_params.dir
+    if config.inipath is not None or not file.is_file() or file.resolve().is_relative_to(folder.resolve()):
+        return False
+    candidates = (folder / name for name in ("pytest.ini", "pyproject.toml", "tox.ini", "setup.cfg"))
+    return any(_PYTEST_SECTION.search(each.read_bytes()) for each in candidates if each.is_file())
+
+
+class CheckPlugin:
+    """Records the first run of every test. Reruns happen in this process, each with all fixtures set up anew."""
+
+    def __init__(self, run: SuiteRun, session: CheckSession) -> None:
+        self._run, self._session = run, session
+        self._sites = CallSites(session.options.root)
+        self._origins, self._watchdog = Origins(self._sites, run.patches), Watchdog(self._sites)
+        run.label_requests(self._origins.header)
+        self._items: dict[str, tuple[pytest.Item, float]] = {}  # with the seconds of the first run
+        self._reports: list[pytest.TestReport] = []
+        self._error: BaseException | None = None  # the current test's first
+        self._usual_s: float | None = None  # during a rerun
+        self._slowest_fixtures_s = 0.0
+        self._lines: list[str] = []
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_configure(self, config: pytest.Config) -> None:
+        """Keep xdist from distributing the tests, since one process must see them all."""
+        if hasattr(config.option, "numprocesses"):
+            config.option.numprocesses, config.option.dist, config.option.tx = 0, "no", []
+
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> Generator[None, Any, None]:
+        """Check the sites after the suite has run, and after coverage tools have finished."""
+        self._sites.test_files = {str(item.path) for item in session.items}
+        self._run.process.call("begin_check")
+        outcome = yield
+        if outcome.excinfo is not None or session.config.option.collectonly:
+            self._lines = [ENDED_EARLY] if outcome.excinfo is not None else []
+            return
+        try:
+            with _silenced(session.config, self._reports):
+                self._session.run(Runner(self._rerun, 1, TRIALS, REPEATS), _ProgressLine(session.config))
+        except KeyboardInterrupt as interruption:
+            outcome.force_exception(interruption)
+        self._lines, has_failed = self._session.finish(self._command)
+        self._lines += [] if self._session.search.sites else [NO_SITES]
+        session.testsfailed += has_failed
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, Any, None]:
+        """Learn a test's sites. One that sets its own faults expects to see just those."""
+        self._begin(None, is_rerun=False)
+        yield
+        run = self._end()
+        if "trizone_faults" not in getattr(item, "fixturenames", ()):
+            self._items[item.nodeid] = item, run.seconds
+            self._session.search.learn(item.nodeid, run, is_comparable=False)
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[object]) -> Generator[None, Any, None]:
+        """Leave out the requests of wider fixtures, which belong to no single test."""
+        with ExitStack() as stack:
+            if fixturedef.scope != "function":
+                stack.enter_context(self._origins.paused())
+            yield
+
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_call(self) -> Generator[None, Any, None]:
+        """Limit the time of a rerun."""
+        with self._limited():
+            yield
+
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_setup(self) -> Generator[None, Any, None]:
+        """Limit the time of a rerun's fixtures, which may call the application too."""
+        with self._limited(self._slowest_fixtures_s):
+            yield
+
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_teardown(self) -> Generator[None, Any, None]:
+        """Limit the time of a rerun's cleaning up, which may wait for work that a fault has cut short."""
+        self._origins.is_paused = True
+        with self._limited(self._slowest_fixtures_s):
+            yield
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+        """Note the exception with which a test has failed."""
+        if (yield).get_result().failed and call.excinfo is not None:
+            self._error = self._error or call.excinfo.value
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        """Note the outcome of a phase or a subtest in the first run."""
+        self._reports.append(report)
+        if report.when != "call":
+            self._slowest_fixtures_s = max(self._slowest_fixtures_s, report.duration)
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
+        """Print the report."""
+        if self._lines:
+            terminalreporter.section("Trizone check")
+        for line in self._lines:
+            terminalreporter.write_line(line, red=": confirmed: " in line, yellow=": possible: " in line)
+        found = (each.finding for each in self._session.search.targets.values())
+        if confirmed := [each for each in found if each and each.verdict.is_confirmed]:
+            terminalreporter._add_stats("confirmed by Trizone", confirmed)  # or the last line would say only "passed"
+
+    def _limited(self, at_least_s: float = 0.0) -> Any:
+        return ExitStack() if self._usual_s is None else self._watchdog.limiting(max(self._usual_s, at_least_s))
+
+    def _rerun(self, plan: Plan) -> dict[str, RecordedRun]:
+        ((test, trial),) = plan.items()
+        item, self._usual_s = self._items[test]
+        self._run.tables.reset("check")
+        self._begin(trial, is_rerun=True)
+        if vars(item).get("_instance", item) is None:  # pytest 8.2.2 clears a TestCase's, and would not make another
+            delattr(item, "_instance")
+        runtestprotocol(item, nextitem=None)
+        return {test: self._end()}
+
+    def _begin(self, trial: Trial | None, *, is_rerun: bool) -> None:
+        self._reports.clear()
+        self._error, self._watchdog.has_fired = None, False
+        self._run.process.call("begin_recording", trial=asdict(trial) if trial else None, reads_items=is_rerun)
+        self._origins.begin(trial, is_rerun=is_rerun)
+
+    def _end(self) -> RecordedRun:
+        looked, endings = self._origins.end()
+        exchanges = [exchange_from(each) for each in self._run.process.call("end_recording")]
+        run = RecordedRun(exchanges, "passed", seconds=sum(each.duration for each in self._reports))
+        run.looked, run.endings, error = looked, endings, self._error
+        if failed := next((each for each in self._reports if each.failed), None):
+            is_assertion = isinstance(error, AssertionError) or not isinstance(error, Exception)
+            run.outcome = "assertion" if is_assertion else "crash" if type(error) in SLIPS else "error"
+            message = getattr(getattr(failed.longrepr, "reprcrash", None), "message", "") or failed.longreprtext
+            run.failure, run.output = message.strip().partition("\n")[0][:200], failed.longreprtext[-OUTPUT_MAX:]
+        elif any(each.skipped for each in self._reports):
+            run.outcome = "skipped"
+        run.outcome = "stopped" if self._watchdog.has_fired else run.outcome
+        self._error = None
+        return run
+
+    def _command(self, trial: Trial) -> str:
+        _, separator, name = trial.test.partition("::")
+        test = os.path.relpath(self._items[trial.test][0].path, self._session.options.root) + separator + name
+        launcher = ("trizone", "run", "--pytest", "--") if self._run.process.outside else ()
+        return shlex.join((*launcher, "pytest", "--trizone-check", f"--trizone-only={selector(trial)}", test))
+
+
+@contextmanager
+def _silenced(config: pytest.Config, reports: list[pytest.TestReport]) -> Iterator[None]:
+    """Keep the reports of reruns from all plugins, and add them to `reports`. Subtests report on their own."""
+    manager: Any = config.pluginmanager
+    original = manager._inner_hookexec
+
+    def execute(name: str, implementations: Any, arguments: dict[str, Any], is_first_only: bool) -> Any:
+        if name == _SILENCED[0]:
+            reports.append(arguments["report"])
+        return [] if name in _SILENCED else original(name, implementations, arguments, is_first_only)
+
+    manager._inner_hookexec = execute
+    try:
+        yield
+    finally:
+        manager._inner_hookexec = original
+
+
+class _ProgressLine:
+    """Prints a dot for each site and behaviour that is done, as pytest does for tests."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self._reporter: Any = config.pluginmanager.get_plugin("terminalreporter")
+        self._shown: int | None = None
+
+    def __call__(self, done: int, total: int) -> None:
+        if self._reporter is None or not total:
+            return
+        if self._shown is None:
+            self._shown = 0
+            self._reporter.write(f"\nTrizone tries {counted(total, 'behaviour')} at the application's call sites\n")
+        for number in range(self._shown + 1, done + 1):
+            self._reporter.write("." if number % 60 and number < total else f". [{number * 100 // total:3}%]\n")
+        self._shown = max(self._shown, done)
+        self._reporter.flush()

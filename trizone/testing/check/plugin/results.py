@@ -1,0 +1,156 @@
+"""Sees what the application does with a reply: whether it reads the remainder, and what its functions return."""
+
+from __future__ import annotations
+
+import dis
+import sys
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from enum import Enum
+from itertools import islice
+from json import loads
+from types import FrameType, FunctionType, ModuleType
+from typing import Any, Final
+
+from trizone.testing.check.case import ARGUMENTS, BARE_BOOLEAN
+from trizone.testing.check.model import REMAINDERS, Ending, Values
+
+DEPTH_MAX: Final = 6
+LEAVES_MAX: Final = 2_000
+LIST_LEAVES_MAX: Final = 500
+"""For each list inside a result, so that a long list of items does not hide the page token after it."""
+TEXT_MAX: Final = 200
+_OPAQUE_PACKAGES: Final = ("aioboto3", "aiobotocore", "boto3", "botocore", "logging", "threading", "_pytest")
+"""Their objects change with every request, and carry no result."""
+_RETURNS: Final = ("RETURN_VALUE", "RETURN_CONST")
+_SUSPENSIONS: Final = ("YIELD_VALUE", "RESUME")
+
+
+class WatchedReply(dict[str, Any]):
+    """A reply that calls `on_look` when the code may have read what remains."""
+
+    on_look: Callable[[], None]
+
+    def _note(self, name: object) -> None:
+        if name in REMAINDERS:
+            self.on_look()
+
+    def __getitem__(self, name: str) -> Any:
+        self._note(name)
+        return super().__getitem__(name)
+
+    def __contains__(self, name: object) -> bool:
+        self._note(name)
+        return super().__contains__(name)
+
+    def get(self, name: str, default: Any = None, /) -> Any:
+        """As `dict.get`."""
+        return self[name] if name in self else default  # noqa: SIM401 (this is `get`)
+
+    def pop(self, name: str, /, *default: Any) -> Any:
+        """As `dict.pop`."""
+        self._note(name)
+        return super().pop(name, *default)
+
+    def __iter__(self) -> Iterator[str]:  # with this, a copy reads each member through `__getitem__`
+        return super().__iter__()
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return dict, (dict(self),)
+
+
+class ReturnWatch:
+    """Notes how frames end. It uses the profiler's hook, because coverage tools use the tracer's."""
+
+    def __init__(self) -> None:
+        self.endings: dict[FrameType, Ending | None] = {}
+        self.after_return: dict[FrameType, Callable[[], object]] = {}
+        """Called once the frame has returned without an error."""
+
+    def watch(self, frames: list[FrameType]) -> None:
+        """Note these frames, and watch the calling thread."""
+        for frame in frames:
+            self.endings.setdefault(frame, None)
+        if sys.getprofile() is None:
+            sys.setprofile(self._on_event)
+
+    def close(self) -> None:
+        """Stop watching, and let go of the frames. Other threads stop at their next event."""
+        self.endings, self.after_return = {}, {}
+
+    def _on_event(self, frame: FrameType, event: str, value: object) -> None:
+        if not self.endings:
+            sys.setprofile(None)
+        elif event == "return" and frame in self.endings:
+            instruction = _last_instruction(frame)
+            if instruction not in _SUSPENSIONS:
+                self.endings[frame] = Ending(
+                    instruction not in _RETURNS, result_values(value) | _held_by_arguments(frame)
+                )
+            if instruction in _RETURNS and frame in self.after_return:
+                self._call_unwatched(self.after_return.pop(frame))
+
+    def _call_unwatched(self, work: Callable[[], object]) -> None:
+        """Call `work` from the profiler's hook, which gets no events meanwhile. Only an error is noted."""
+        known = set(self.endings)
+        try:
+            work()
+        except Exception:
+            self.endings |= dict.fromkeys(self.endings.keys() - known, Ending(True, {}))
+            raise
+
+
+def _last_instruction(frame: FrameType) -> str:
+    """Return the name of the instruction with which the frame has ended, or is suspended."""
+    last, *following = (dis.opname[each] for each in frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 4 : 2])
+    return "YIELD_VALUE" if following == ["YIELD_FROM"] else last  # at an await, Python 3.10 steps back to repeat that
+
+
+def result_values(result: object) -> Values:
+    """Return the parts of a result that are not empty or false. All members of a list share one path."""
+    if isinstance(result, bool):
+        return {BARE_BOOLEAN: "True"} if result else {}
+    texts: dict[str, list[str]] = {}
+    with suppress(Exception):  # the application's objects may do anything
+        for path, text in islice(_leaves("result", result, DEPTH_MAX), LEAVES_MAX):
+            texts.setdefault(path, []).append(text)
+    return {path: "\n".join(sorted(each)) for path, each in texts.items()}
+
+
+def _held_by_arguments(frame: FrameType) -> Values:
+    """Return which parts of the arguments are not empty. A function may leave a remainder in `self` or in a queue."""
+    names = frame.f_code.co_varnames[: frame.f_code.co_argcount + frame.f_code.co_kwonlyargcount]
+    # An argument that the function has reassigned cannot be told from the caller's, so plain containers do not count.
+    objects = {name: each for name in names if type(each := frame.f_locals.get(name)).__module__ != "builtins"}
+    return {ARGUMENTS + path.removeprefix("result"): "" for path in result_values(objects)}
+
+
+def _leaves(path: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
+    """Walk a value without running its code, and without reading a `WatchedReply`."""
+    if isinstance(value, str | bytes) and value[:1] in ("{", "[", b"{", b"["):
+        with suppress(ValueError):  # the body of an HTTP response
+            value = loads(value)
+    if value is None or value is False or isinstance(value, type | ModuleType | FunctionType):
+        return
+    if not isinstance(value, dict) and type(value).__module__.partition(".")[0] in _OPAQUE_PACKAGES:
+        return
+    members: Any
+    if not depth:
+        members = ()
+        yield path, type(value).__name__
+    elif isinstance(value, dict):
+        members = (each for each in dict.items(value) if each[0] != "ResponseMetadata")
+    elif isinstance(value, tuple | list | set | frozenset | deque):
+        members = enumerate(value) if isinstance(value, tuple) else (("*", each) for each in value)
+    elif hasattr(type(value), "__dataclass_fields__"):
+        members = ((name, getattr(value, name)) for name in type(value).__dataclass_fields__)  # type: ignore[attr-defined]
+    elif hasattr(value, "__dict__") and not isinstance(value, Enum | str | int):
+        members = [("class", type(value).__name__), *vars(value).items()]
+    else:
+        if value not in ("", b""):
+            yield path, repr(value)[:TEXT_MAX]
+        return
+    for name, member in members:
+        is_list = isinstance(member, list)
+        yield from islice(_leaves(f"{path}.{name}", member, depth - 1), LIST_LEAVES_MAX if is_list else None)

@@ -1,0 +1,160 @@
+"""Reads requests and replies into the `Exchange`s of a check. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from hashlib import blake2b
+from itertools import islice
+from typing import Any, Final, TypeAlias
+
+import orjson
+
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.values import canonical_value
+from trizone.router.apis.dynamodb import DYNAMODB
+from trizone.router.items.members import RequestMember
+from trizone.testing.check.model import CallSite, Exchange, Origin, Values
+
+PATHS_MAX: Final = 200
+TEXT_MAX: Final = 40
+EXPRESSION_MAX: Final = 300
+_EXPRESSIONS: Final = ("KeyConditionExpression", "FilterExpression", "UpdateExpression", "ConditionExpression")
+_RANDOM_PART: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?=[a-f]*[0-9])[0-9a-f]{6,}")
+_LITERAL: Final = re.compile(r"'[^']*'|\b[0-9]+\b")
+_USES_OLD_VALUE: Final = re.compile(r"\bADD\b|[-+\[]|=\s*[^:\s]", re.IGNORECASE)
+_THROTTLING_CODES: Final = ("ThrottlingError", "ProvisionedThroughputExceeded", "RequestLimitExceeded")
+_CONDITION_ERROR: Final = re.compile(rb"ConditionalCheckFailed|DuplicateItem")
+
+KeyNames: TypeAlias = Mapping[str, Sequence[str]]
+"""By table, the names of its key attributes. The name of a global index, after "table/", has none."""
+
+
+def members_of(operation: str, content: bytes) -> tuple[dict[str, Any], list[RequestMember]]:
+    """Return a request's body and the items that it names. There are none if it is invalid or concerns no items."""
+    spec = DYNAMODB.specs.get(operation)
+    if spec is None or spec.members is None or operation == "SearchVectors":
+        return {}, []
+    try:
+        DYNAMODB.shapes[operation].validate(body := orjson.loads(content))
+        return body, spec.members(operation, body)
+    except (ApiError, ValueError, LookupError, TypeError, AttributeError):  # the router explains what is wrong
+        return {}, []
+
+
+def exchange_of(
+    operation: str, body: dict[str, Any], members: list[RequestMember], names: KeyNames, origin: Origin | None
+) -> Exchange:
+    """Describe a request. Without an `origin`, its site is its shape."""
+    first, writes = members[0], any(each.writes for each in members)
+    table, expression = ", ".join(sorted({each.table for each in members})), _expression(body)
+    site: CallSite | None = CallSite(table=_RANDOM_PART.sub("*", table), operation=operation, expression=expression)
+    if origin is not None:
+        site = CallSite(origin.file, origin.line, origin.function, operation=operation) if origin.file else None
+    is_page = operation in ("Query", "Scan") or (operation == "ExecuteStatement" and not writes)
+    group = DYNAMODB.specs[operation].group
+    exchange = Exchange(
+        site,
+        origin or Origin(),
+        operation,
+        table,
+        expression,
+        _digest(body | {"ClientRequestToken": None}),
+        [key_of(each, names) for each in members],
+        "page" if is_page else group,
+        writes,
+        is_idempotent=writes and _is_idempotent(operation, body),
+        limit=body.get("Limit", 0),
+        is_filtered=not body.keys().isdisjoint(("FilterExpression", "QueryFilter", "ScanFilter")),
+        start=_digest(body.get("ExclusiveStartKey") or body.get("NextToken")),
+    )
+    if not writes and group != "transaction" and body != consistent(operation, body):
+        exchange.lag = "stale-index" if f"{first.table}/{first.index_name}" in names else "stale-reads"
+    return exchange
+
+
+def key_of(member: RequestMember, names: KeyNames) -> str:
+    """Return a text for the member's key, or for as much of its beginning as the member names."""
+    parts = [member.table]
+    for name in () if f"{member.table}/{member.index_name}" in names else names.get(member.table, ()):
+        try:
+            parts.append(_digest(canonical_value(member.attributes[name])))
+        except (KeyError, ApiError):
+            break
+    return "".join(f"{part}/" for part in parts)
+
+
+def consistent(operation: str, body: dict[str, Any]) -> dict[str, Any]:
+    """Return the read as a strongly consistent one."""
+    strong = {"ConsistentRead": True}
+    if operation == "BatchGetItem":
+        return body | {"RequestItems": {name: part | strong for name, part in body["RequestItems"].items()}}
+    if operation == "BatchExecuteStatement":
+        return body | {"Statements": [each | strong for each in body["Statements"]]}
+    return body | strong
+
+
+def note_reply(exchange: Exchange, status: int, content: bytes, names: KeyNames) -> None:
+    """Add what the reply says. Status 0 means that it was lost."""
+    reply = orjson.loads(content) if content else {}
+    if status != 200:
+        exchange.error = reply.get("__type", "").rpartition("#")[2]
+        exchange.is_condition_failed = bool(_CONDITION_ERROR.search(content))
+        return
+    exchange.rows = reply.get("ScannedCount", len(reply.get("Items", ())))
+    exchange.next = _digest(reply.get("NextToken") or reply.get("LastEvaluatedKey")) if exchange.group == "page" else ""
+    exchange.old_item = _digest(reply.get("Attributes"))
+    if left := reply.get("UnprocessedItems") or reply.get("UnprocessedKeys"):
+        members = members_of(exchange.operation, orjson.dumps({"RequestItems": left}))[1]
+        exchange.left = [key_of(each, names) for each in members]
+    if exchange.operation == "BatchExecuteStatement":
+        codes = [each.get("Error", {}).get("Code") for each in reply["Responses"]]
+        exchange.left = [key for key, code in zip(exchange.keys, codes, strict=True) if code in _THROTTLING_CODES]
+        exchange.is_condition_failed = not {"ConditionalCheckFailed", "DuplicateItem"}.isdisjoint(codes)
+
+
+def items_in_request(exchange: Exchange, members: list[RequestMember]) -> dict[str, Values]:
+    """Return the written items by key, if the request has them whole. A deleted item is just its key."""
+    if exchange.operation not in ("PutItem", "DeleteItem", "BatchWriteItem"):
+        return {}
+    pairs = zip(exchange.keys, members, strict=True)
+    return {key: values_of(member.attributes) for key, member in pairs if key not in exchange.left}
+
+
+def values_of(item: Mapping[str, Any]) -> Values:
+    """Return an item's values by path. A list's length has the path "name.length"."""
+    return dict(islice(_leaves("", sorted(item.items())), PATHS_MAX))
+
+
+def _leaves(prefix: str, members: Sequence[tuple[object, Any]]) -> Iterator[tuple[str, str]]:
+    for name, value in members:
+        ((type_, content),) = value.items()
+        if type_ == "L":
+            yield f"{prefix}{name}.length", str(len(content))
+        if type_ in ("L", "M"):
+            yield from _leaves(f"{prefix}{name}.", sorted(content.items()) if type_ == "M" else [*enumerate(content)])
+        else:
+            text = str(sorted(content) if isinstance(content, list) else content)
+            yield f"{prefix}{name}", text if len(text) <= TEXT_MAX else f"{text[:20]}…{_digest(text)}"
+
+
+def _digest(value: object) -> str:
+    return blake2b(orjson.dumps(value, option=orjson.OPT_SORT_KEYS), digest_size=8).hexdigest() if value else ""
+
+
+def _expression(body: dict[str, Any]) -> str:
+    """Return the request's index, expressions and statements, without values or placeholders that look random."""
+    actions = [action for each in body.get("TransactItems", ()) for action in each.values()]
+    parts = [f"index {body['IndexName']}"] if "IndexName" in body else []
+    for each in (body, *actions, *body.get("Statements", ()), *body.get("TransactStatements", ())):
+        parts += [_RANDOM_PART.sub("*", each[name]) for name in _EXPRESSIONS if name in each]
+        parts += [_LITERAL.sub("?", _RANDOM_PART.sub("*", each["Statement"]))] if "Statement" in each else []
+    return " ".join("; ".join(dict.fromkeys(parts))[:EXPRESSION_MAX].split())
+
+
+def _is_idempotent(operation: str, body: dict[str, Any]) -> bool:
+    if operation not in ("PutItem", "DeleteItem", "UpdateItem", "BatchWriteItem"):
+        return False
+    is_plain = body.keys().isdisjoint(("ConditionExpression", "Expected", "AttributeUpdates"))
+    returns_old = body.get("ReturnValues", "").endswith("_OLD")
+    return is_plain and not returns_old and not _USES_OLD_VALUE.search(body.get("UpdateExpression", ""))

@@ -1,0 +1,158 @@
+"""Stands between the test server's port and its clusters during a check: it records requests, and disturbs some.
+
+It disturbs a request by setting an ordinary fault just for it. See trizone/testing/check/__init__.py for the terms.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import logging
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+import orjson
+from msgspec.structs import replace
+
+from trizone.cluster.catalog.mappings import HOST_PATH
+from trizone.cluster.faults.model import PATH as FAULTS_PATH
+from trizone.cluster.net.http_client import HttpClient
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.dynamo.errors import internal
+from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
+from trizone.testing.check.model import Exchange, Origin
+from trizone.testing.check.recording.exchanges import consistent, exchange_of, items_in_request, members_of, note_reply
+from trizone.testing.check.recording.observed_cluster import ObservedCluster, relay, send_to_tenant
+from trizone.testing.check.recording.script import Script, Step
+from trizone.testing.check.search import Plan
+from trizone.testing.redirect import ORIGIN_HEADER
+from trizone.testing.server.tenant import Tenant, error_response
+
+KEYS_MAX: Final = 200_000
+"""How many keys one run may name. Its later requests are served, but neither recorded nor disturbed."""
+LAGS: Final = ("stale-reads", "stale-index")
+_MAPPING_PATHS: Final = (HOST_PATH.encode(), b"/2015-03-31/event-source-mappings")
+_TABLE_CHANGES: Final = ("CreateTable", "UpdateTable", "DeleteTable")
+
+_log = logging.getLogger(__name__)
+
+
+class Monitor:
+    """Call `begin` before each run of the tests, and `end` after it.
+
+    For pytest, a request without an `Origin` is the test's own, and one with a port is relayed to that port.
+    """
+
+    def __init__(self, *, is_for_pytest: bool) -> None:
+        self._is_for_pytest = is_for_pytest
+        self._tasks = Tasks()
+        self._clusters: dict[Tenant | int, ObservedCluster] = {}
+        self._clients: list[HttpClient] = []
+        self._exchanges: list[Exchange] | None = None  # None between runs
+        self._scripts: dict[str, Script] = {}
+        self._reads_items = self._has_mappings = False
+        self._keys = 0
+
+    def begin(self, plan: Plan, *, reads_items: bool) -> None:
+        """Start to record. A trial for the test "" concerns all requests.
+
+        If the monitor `reads_items` after writes, those reads could use up a test's own fault in its own cluster.
+        """
+        self._scripts = {test: Script(trial) for test, trial in plan.items() if trial is not None}
+        self._exchanges, self._reads_items, self._has_mappings, self._keys = [], reads_items, False, 0
+        self._clusters = {}
+
+    async def end(self) -> list[Exchange]:
+        """End the faults, and return the exchanges in the order of their replies."""
+        exchanges, self._exchanges, self._scripts = self._exchanges or [], None, {}
+        for cluster in list(self._clusters.values()):
+            await cluster.end_lasting(*cluster.lasting)
+        while self._clients:
+            self._clients.pop().close()
+        self._clusters = {}
+        return exchanges
+
+    def handle(self, tenant: Tenant, request: HttpRequest, respond: Respond) -> None:
+        """Answer a request for the tenant, at once or later.
+
+        A large body keeps its room in the server's intake until the tenant starts the request, or a relayed one is
+        answered. That cannot deadlock, because the monitor's own requests bypass the intake.
+        """
+        self._tasks.essential(self._serve(tenant, request, respond))
+
+    async def _serve(self, tenant: Tenant, request: HttpRequest, respond: Respond) -> None:
+        try:
+            respond(await self._answer(tenant, request))
+        except Exception:
+            _log.exception("request failed")
+            respond(error_response(internal()))
+        finally:
+            request.leave_intake()
+
+    async def _answer(self, tenant: Tenant, request: HttpRequest) -> HttpResponse:
+        origin = Origin() if self._is_for_pytest else None
+        with suppress(KeyError, msgspec.DecodeError):
+            origin = msgspec.json.decode(request.headers[ORIGIN_HEADER.encode()], type=Origin)
+        cluster = self._cluster(tenant, origin.port if origin and self._is_for_pytest else 0)
+        self._has_mappings |= request.target.startswith(_MAPPING_PATHS)
+        if request.target.startswith(FAULTS_PATH.encode()) and request.method != b"GET":
+            cluster.has_other_faults = request.method == b"PUT"
+        service, _, operation = request.headers.get(b"x-amz-target", b"").decode("latin-1").partition(".")
+        if operation in _TABLE_CHANGES:
+            cluster.key_names = {}
+        recorded = self._exchanges
+        is_observed = recorded is not None and not cluster.has_other_faults and self._keys < KEYS_MAX
+        body, members = members_of(operation, request.body) if is_observed and "Streams" not in service else ({}, [])
+        if recorded is None or not members or not await cluster.describe(each.table for each in members):
+            return await cluster.send(request)
+        exchange, names = exchange_of(operation, body, members, cluster.key_names, origin), cluster.key_names
+        if self._has_mappings and not self._is_for_pytest and not exchange.origin.test:
+            exchange.origin = dataclasses.replace(exchange.origin, trigger="mapping")
+        self._keys += len(members)
+        script = self._scripts.get(exchange.origin.test) or self._scripts.get("")
+        step = script.step(exchange) if script else Step()
+        async with cluster.turn(is_alone=step != Step()):
+            answer = await _disturbed(cluster, request, body, exchange, step)
+            note_reply(exchange, answer.status, answer.body, names)
+            if self._reads_items and exchange.writes and not exchange.error:
+                exchange.after = items_in_request(exchange, members) or await cluster.read_items(members)
+            if script is not None:
+                script.answered(exchange)
+            recorded.append(exchange)
+        return answer
+
+    def _cluster(self, tenant: Tenant, port: int) -> ObservedCluster:
+        if (cluster := self._clusters.get(port or tenant)) is None:
+            if port:
+                self._clients.append(client := HttpClient(f"http://127.0.0.1:{port}"))
+            send = partial(relay, client) if port else partial(send_to_tenant, tenant)
+            cluster = self._clusters[port or tenant] = ObservedCluster(send)
+        return cluster
+
+
+async def _disturbed(
+    cluster: ObservedCluster, request: HttpRequest, body: dict[str, Any], exchange: Exchange, step: Step
+) -> HttpResponse:
+    """Serve the request as the step demands, and note in the exchange whether a fault has changed the answer."""
+    if step.lasting is not None:
+        await cluster.end_lasting(*LAGS if step.lasting.kind in LAGS else ())
+        if step.lasting.kind not in cluster.lasting:
+            cluster.lasting[step.lasting.kind] = await cluster.add_fault(step.lasting)
+    if step.fault is not None:
+        id_ = await cluster.add_fault(step.fault)
+        answer = await cluster.send(request)
+        exchange.fault = step.fault.kind if await cluster.clear_fault(id_) else ""
+        return answer
+    if exchange.lag not in cluster.lasting:
+        return await cluster.send(request)
+    # A lag is in effect, and is meant for one read. Others read past it if they can, and otherwise end it.
+    if step.is_stale:
+        answer = await cluster.send(request)
+        await cluster.end_lasting(exchange.lag)
+        exchange.fault = exchange.lag if (await cluster.send(request)).body != answer.body else ""
+        return answer
+    if exchange.lag == "stale-index":
+        await cluster.end_lasting(exchange.lag)
+        return await cluster.send(request)
+    return await cluster.send(replace(request, body=orjson.dumps(consistent(exchange.operation, body)), sent=None))

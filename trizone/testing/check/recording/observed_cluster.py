@@ -1,0 +1,122 @@
+"""A cluster behind the monitor of a check. The monitor reads it and sets faults through its public routes alone."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import asynccontextmanager
+from typing import Any, Final, TypeAlias
+
+import msgspec
+import orjson
+
+from trizone.cluster.faults.model import PATH, Fault, FaultStatus
+from trizone.cluster.net.http_client import HttpClient, HttpError
+from trizone.router.http.messages import JSON, NO_REPLY, HttpRequest, HttpResponse
+from trizone.router.items.members import RequestMember
+from trizone.router.shapes.model import DYNAMODB_TARGET
+from trizone.testing.check.model import Values
+from trizone.testing.check.recording.exchanges import key_of, values_of
+from trizone.testing.server.tenant import Tenant
+
+RELAY_TIMEOUT_S: Final = 900.0
+"""Longer than any delay that a fault can add. The client has its own timeout."""
+Send: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponse]]
+
+
+async def send_to_tenant(tenant: Tenant, request: HttpRequest) -> HttpResponse:
+    """Have a cluster of this server answer."""
+    answer = asyncio.Future[HttpResponse]()
+    tenant.handle(request, lambda response: None if answer.done() else answer.set_result(response))
+    return await answer
+
+
+async def relay(client: HttpClient, request: HttpRequest) -> HttpResponse:
+    """Have a test's own `Cluster` answer. If that fails, the client's connection is closed."""
+    headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in request.headers.items()}
+    headers = {name: value for name, value in headers.items() if value.isascii() and value.isprintable()}
+    headers.pop("content-length", None)
+    headers["host"] = client.authority  # the client has signed this one
+    try:
+        answer = await client.request(
+            request.method.decode(), request.target.decode(), headers, request.body, RELAY_TIMEOUT_S
+        )
+    except HttpError:
+        return NO_REPLY
+    return HttpResponse(answer.status, answer.body, answer.headers.get("x-amzn-requestid", ""))
+
+
+class ObservedCluster:
+    """The monitor's view of one cluster. `send` passes a request on."""
+
+    def __init__(self, send: Send) -> None:
+        self.send = send
+        self._admission = asyncio.Lock()
+        self._running = 0
+        self._is_idle = asyncio.Event()
+        self.key_names: dict[str, list[str]] = {}
+        """As `KeyNames`."""
+        self.lasting: dict[str, int] = {}
+        """The ids of the faults that outlast a request, by kind."""
+        self.has_other_faults = False
+        """Whether the tests have set faults, which the monitor's own requests would use up."""
+
+    @asynccontextmanager
+    async def turn(self, *, is_alone: bool) -> AsyncIterator[None]:
+        """Admit a request. One that runs alone is sure to be the next request, which its fault strikes."""
+        async with self._admission:
+            if is_alone:
+                if self._running:
+                    await self._is_idle.wait()
+                yield
+                return
+            self._running += 1
+            self._is_idle.clear()
+        try:
+            yield
+        finally:
+            self._running -= 1
+            if not self._running:
+                self._is_idle.set()
+
+    async def describe(self, tables: Iterable[str]) -> bool:
+        """Add the tables to `key_names`, and return whether all exist."""
+        for name in set(tables).difference(self.key_names):
+            if (table := (await self._call("DescribeTable", {"TableName": name})).get("Table")) is None:
+                return False
+            self.key_names[name] = [each["AttributeName"] for each in table["KeySchema"]]
+            self.key_names |= {f"{name}/{each['IndexName']}": [] for each in table.get("GlobalSecondaryIndexes", ())}
+        return True
+
+    async def read_items(self, members: Iterable[RequestMember]) -> dict[str, Values]:
+        """Return the stored items by key. A table may have been deleted meanwhile."""
+
+        async def read(member: RequestMember) -> tuple[str, Values]:
+            key = {name: member.attributes.get(name) for name in names.get(member.table, ())}
+            reply = await self._call("GetItem", {"TableName": member.table, "Key": key, "ConsistentRead": True})
+            return key_of(member, names), values_of(reply.get("Item", {}))
+
+        names = dict(self.key_names)
+        return dict(await asyncio.gather(*(read(each) for each in members if each.writes)))
+
+    async def add_fault(self, fault: Fault) -> int:
+        """Set a fault, and return its id, or 0 if the cluster refuses it."""
+        return next((each.id for each in await self._faults(b"PUT", "", msgspec.json.encode(fault))), 0)
+
+    async def clear_fault(self, id_: int) -> bool:
+        """End a fault, and return whether it has affected a request."""
+        return bool(id_) and any(each.hits for each in await self._faults(b"DELETE", f"/{id_}"))
+
+    async def end_lasting(self, *kinds: str) -> None:
+        """End the lasting faults of these kinds."""
+        for kind in kinds:
+            await self.clear_fault(self.lasting.pop(kind, 0))
+
+    async def _faults(self, method: bytes, suffix: str, body: bytes = b"") -> list[FaultStatus]:
+        answer = await self.send(HttpRequest(method, (PATH + suffix).encode(), {}, body))
+        return msgspec.json.decode(answer.body, type=list[FaultStatus]) if answer.status == 200 else []
+
+    async def _call(self, operation: str, body: dict[str, Any]) -> dict[str, Any]:
+        headers = {b"x-amz-target": f"{DYNAMODB_TARGET}.{operation}".encode(), b"content-type": JSON}
+        answer = await self.send(HttpRequest(b"POST", b"/", headers, orjson.dumps(body)))
+        return dict(orjson.loads(answer.body)) if answer.status == 200 else {}

@@ -1,0 +1,168 @@
+"""Chooses a few trials for each site and behaviour, has them run, and collects the findings. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from itertools import count, islice
+from typing import Final, NamedTuple, TypeAlias
+
+from trizone.testing.check.candidates import candidates
+from trizone.testing.check.case import Case
+from trizone.testing.check.model import CallSite, Kind, RecordedRun, SiteFinding, Trial
+from trizone.testing.check.verdicts import judge
+
+KEPT_TRIALS: Final = 6
+"""For each site and behaviour. Those beyond `Runner.trials` stand in for trials that come to nothing."""
+
+Plan: TypeAlias = Mapping[str, Trial | None]
+"""The tests to run, each with its trial, or with None to run it undisturbed."""
+
+
+class Runner(NamedTuple):
+    """Reruns tests. `run` leaves out the tests that it has not finished, but not all of them."""
+
+    run: Callable[[Plan], Mapping[str, RecordedRun]]
+    at_once: int
+    """How many tests one call should have."""
+    trials: int
+    """How many trials a site and behaviour gets."""
+    repeats: int
+    """As `Trial.repeats`. Code may give up after three attempts, so more than 2 needs the results of calls."""
+
+
+@dataclass
+class SiteTarget:
+    """One behaviour at one site, and what has become of it. `reason` says why it is not exercised, if it is not."""
+
+    kind: Kind
+    site: CallSite
+    reason: str = ""
+    exercised: int = 0
+    finding: SiteFinding | None = None
+    waiting: list[tuple[tuple[int, ...], Trial]] = field(default_factory=list)
+    """The trials that are still to run, each after its rank."""
+    is_paused: bool = False
+    """Whether a trial is likely to be confirmed by the next undisturbed run."""
+
+
+class _Unjudged(NamedTuple):
+    target: SiteTarget
+    trial: Trial
+    run: RecordedRun
+    before: RecordedRun
+
+
+class TrialSearch:
+    """Give it each test's first run with `learn`, and then call `run`. `targets` is valid after an interruption too."""
+
+    def __init__(self) -> None:
+        self.targets: dict[tuple[Kind, CallSite], SiteTarget] = {}
+        self.sites: set[CallSite] = set()
+        self.reruns = 0
+        self.is_finished = False
+        self._undisturbed: dict[str, RecordedRun] = {}  # the latest of each test
+        self._offers = Counter[tuple[Kind, CallSite, str]]()
+        self._deciding: set[tuple[CallSite, str]] = set()
+        self._order = count()
+        self._unjudged: list[_Unjudged] = []
+
+    def learn(self, test: str, run: RecordedRun, *, is_comparable: bool) -> None:
+        """Note a test's sites. Unless the run `is_comparable` with later ones, the test is run again before a trial."""
+        self.sites.update(each.site for each in run.exchanges if each.site is not None)
+        if is_comparable:
+            self._undisturbed[test] = run
+        for each in sorted(candidates(test, run, self._deciding), key=lambda each: -each.score):
+            target = self.targets.setdefault((each.kind, each.site), SiteTarget(each.kind, each.site))
+            target.reason = target.reason or each.reason
+            if each.trial is not None:
+                # Other tests come before further requests or parameters of one test. Other usages come before both,
+                # since the site may be a wrapper, whose callers choose the expression and read the reply.
+                family, usage = ((each.kind, each.site, name) for name in (test.partition("[")[0], f"<{each.usage}>"))
+                self._offers.update((family, usage))
+                rank = (self._offers[usage] > 1, self._offers[family], -each.score, next(self._order))
+                target.waiting.append((rank, each.trial))
+                target.waiting = sorted(target.waiting)[:KEPT_TRIALS]
+
+    def run(self, runner: Runner, on_progress: Callable[[int, int], None]) -> None:
+        """Run trials and undisturbed runs until every target is judged. `on_progress` gets the finished and all."""
+        total = sum(1 for each in self.targets.values() if each.waiting)
+        while True:
+            unfinished = [each for each in self.targets.values() if each.waiting and each.exercised < runner.trials]
+            ready = [each for each in unfinished if not each.is_paused]
+            if runner.at_once > 1 and all(each.exercised for each in ready):
+                ready = []  # a run of many tests takes long, so further trials only fill up one that is needed anyway
+            on_progress(total - len(ready), total)
+            is_due = runner.at_once == 1 and any(each.target.is_paused for each in self._unjudged)
+            if not is_due and (chosen := _choose(ready, runner)):
+                self._try(chosen, runner)
+            elif self._unjudged:
+                self._judge(runner)
+            else:
+                self.is_finished = True
+                return
+
+    def _try(self, chosen: Mapping[str, SiteTarget], runner: Runner) -> None:
+        if unknown := [test for test in chosen if test not in self._undisturbed]:
+            self._undisturbed |= self._rerun(runner, dict.fromkeys(unknown))
+            return
+        trials = {
+            test: next(each for _, each in target.waiting if each.test == test) for test, target in chosen.items()
+        }
+        plan = {test: replace(trial, repeats=runner.repeats) for test, trial in trials.items()}
+        plan = {test: trial for test, trial in plan.items() if self._undisturbed[test].outcome == "passed"}
+        runs = self._rerun(runner, plan) if plan else {}
+        for test, target in chosen.items():
+            if test in plan and test not in runs:
+                continue
+            target.waiting = [each for each in target.waiting if each[1] is not trials[test]]
+            if test not in plan:
+                target.reason = "its tests fail when they run again"
+            elif not any(each.fault for each in runs[test].exchanges):
+                is_stale = target.kind == "stale-read"
+                target.reason = "the lag changed no answer" if is_stale else "its requests changed in the rerun"
+            else:
+                before = self._undisturbed[test]
+                target.exercised += 1
+                likely = judge(case := Case(plan[test], runs[test], before, before))
+                target.is_paused |= likely is not None and likely.is_confirmed
+                if likely or case.has_changed or (case.has_other_result and target.kind != "stale-read"):
+                    self._unjudged.append(_Unjudged(target, plan[test], runs[test], before))
+
+    def _judge(self, runner: Runner) -> None:
+        """Run the tests of unjudged trials once more, undisturbed, and judge those trials."""
+        tests = dict.fromkeys(
+            each.trial.test for each in sorted(self._unjudged, key=lambda each: not each.target.is_paused)
+        )
+        runs = self._rerun(runner, dict.fromkeys(islice(tests, runner.at_once)))
+        self._undisturbed |= runs
+        due = [each for each in self._unjudged if each.trial.test in runs]
+        self._unjudged = [each for each in self._unjudged if each.trial.test not in runs]
+        for target, trial, run, before in due:
+            after, target.is_paused = runs[trial.test], False
+            if after.outcome != "passed":
+                target.exercised, target.reason = target.exercised - 1, "its tests fail when they run again"
+                continue
+            case = Case(trial, run, before, after)
+            verdict, known = judge(case), target.finding
+            if verdict and (known is None or verdict.is_confirmed > known.verdict.is_confirmed):
+                target.finding = SiteFinding(trial, case.hit, verdict, run.output)
+            if target.finding and target.finding.verdict.is_confirmed:
+                target.waiting = []
+
+    def _rerun(self, runner: Runner, plan: Plan) -> Mapping[str, RecordedRun]:
+        runs = runner.run(plan)
+        self.reruns += len(runs)
+        return runs
+
+
+def _choose(targets: list[SiteTarget], runner: Runner) -> dict[str, SiteTarget]:
+    """Give each target one test, and then a further one, while tests are free and the runner takes more."""
+    chosen: dict[str, SiteTarget] = {}
+    for turn in range(runner.trials):
+        for target in targets:
+            free = (trial.test for _, trial in target.waiting if trial.test not in chosen)
+            if len(chosen) < runner.at_once and target.exercised + turn < runner.trials:
+                chosen |= dict.fromkeys(islice(free, 1), target)
+    return chosen

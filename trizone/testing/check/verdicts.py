@@ -1,0 +1,258 @@
+"""One rule for each behaviour, which turns a trial into a verdict or finds no fault with the code. Pure.
+
+A rule first needs evidence in the requests. It then looks for signs that the application has told its caller, which is
+no bug. Where those cannot be seen, as without a hook, a doubtful case stays unconfirmed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from trizone.testing.check.case import Case, position_of, rest_after
+from trizone.testing.check.comparison import Mask, differs, stored, written
+from trizone.testing.check.model import (
+    PAGE_REPEATS_MAX,
+    REMAINDERS,
+    CallSite,
+    Exchange,
+    Kind,
+    RecordedRun,
+    SiteVerdict,
+    Values,
+    at_site,
+)
+
+RETRY_WITHIN: Final = 3
+"""Where calls are unknown: how many requests after a conflict may be its retry, which may first read again."""
+_CONFLICT_ERROR: Final = re.compile("TransactionCancel|TransactionConflict|Transaction cancelled")
+
+
+def judge(case: Case) -> SiteVerdict | None:
+    """Return what the trial has shown, or None if the code has handled the behaviour."""
+    if (verdict := _RULES[case.trial.kind](case)) is None and case.run.outcome == "stopped":
+        dynamodb = f"answered {_request(case.hit)} as the fault {case.hit.fault} does."
+        return case.verdict("the test does not end", dynamodb, "loops, or waits for long.", may_confirm=False)
+    return verdict
+
+
+def _request(exchange: Exchange) -> str:
+    return f"the {exchange.operation} on {exchange.table}"
+
+
+def _unprocessed(case: Case) -> SiteVerdict | None:
+    last, hit = case.hits[-1], case.hit
+    dynamodb = f"left {len(hit.left)} of the {len(hit.keys)} items of {_request(hit)} unprocessed."
+    left = {key for each in case.hits for key in each.left}
+    lost, is_next = set(left), True
+    for each in case.later(hit):
+        is_alike = each.site is not None and each.writes == hit.writes
+        is_next &= is_alike
+        # A later test may well send the same items, so they count only where they look like the rest.
+        is_rest = each.operation == hit.operation and left.issuperset(each.keys)
+        is_same_call = bool(case.run.endings) and each.origin.call == hit.origin.call
+        if is_alike and (is_next or is_rest or is_same_call) and not each.error:
+            lost -= set(each.keys) - set(each.left)
+    if not lost:
+        return _after_following(case, "a batch in parts gives another result", dynamodb)
+    code = "never sent them again." if last is hit else f"sent them again, but gave up on {len(lost)} in silence."
+    return _dropped(case, last, "the rest of a batch is never sent", dynamodb, code)
+
+
+def _short_page(case: Case) -> SiteVerdict | None:
+    hit, starts = case.hit, {each.start for each in case.later(case.hit)}
+    dynamodb = f"ended a page of {_request(hit)} early, with a key to continue from."
+    last = next((each for each in case.hits if each.next not in starts), None)
+    if (last or hit).fault == "empty-page":
+        dynamodb = f"answered {_request(hit)} with a page that has no items, but a key to continue from."
+    if len(case.hits) >= PAGE_REPEATS_MAX > 2 * len(at_site(case.controls[1], case.trial.site)) and last:
+        effect = f"would not have ended, so the fault was lifted after {PAGE_REPEATS_MAX} requests."
+        return SiteVerdict(True, "the first page is read for ever", dynamodb, "asked again without that key.", effect)
+    if last is None:
+        return _after_following(case, "several pages give another result", dynamodb)
+    if not (case.has_changed or case.has_other_result or (last is hit and not case.endings())):
+        return None  # it had all that it needed
+    code = "never used that key." if last is hit else "followed the first key, but not this one."
+    title = "an empty page is taken for the end" if last.fault == "empty-page" else "later pages are never read"
+    return _dropped(case, last, title, dynamodb, code)
+
+
+def _after_following(case: Case, title: str, dynamodb: str) -> SiteVerdict | None:
+    """Judge code that has asked for everything. Tests may count requests, so only other data confirms a bug."""
+    if not case.has_changed or case.has_raised or case.new_paths() or not _is_followed_in_call(case):
+        return None
+    return case.verdict(title, dynamodb, "asked for the rest as well.", may_confirm=not case.has_failed)
+
+
+def _is_followed_in_call(case: Case) -> bool:
+    hit = case.hit
+    return not (hit.next and hit.origin.call) or any(each.start == hit.next for each in rest_after(case.run, hit))
+
+
+def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -> SiteVerdict | None:
+    """Judge code that has not taken up what `last` left to do. It may have passed that on to its caller."""
+    hit, has_looked = case.hit, case.run.looked.get(last.origin.request)
+    if case.run.outcome == "stopped":  # code that has taken up the first remainder may be in a long backoff
+        return case.verdict(title, dynamodb, code) if last is hit else None
+    if any(part in REMAINDERS for path in case.new_paths() for part in path.split(".")):
+        return None
+    if has_looked is False and last is hit:
+        return case.verdict(title, dynamodb, code)
+    if case.has_raised or case.new_paths() or (hit.writes and _has_noticed(case, last)):
+        return None
+    if last is hit and case.has_lost_a_flag():
+        return None
+    if any(twin.next and all(each.start != twin.next for each in rest_after(run, twin)) for run, twin in case.twins):
+        if hit.origin.call and last is hit:
+            return None  # it reads the key, and leaves it to the caller without the fault too
+        return case.verdict(title, dynamodb, code, may_confirm=False) if case.has_changed else None
+    if case.endings():
+        depths = range(1, len(case.run.endings[hit.origin.request]))
+        is_unclear = any(map(case.new_paths, depths))  # an inner function has returned the rest
+        inner = filter(None, map(case.endings, depths))
+        if case.has_other_result and any(each[0].has_raised > each[1].has_raised for each in inner):
+            if case.endings()[0].result:
+                return None  # an error has become another answer, such as a status 500
+            is_unclear = True
+    elif has_looked is None:
+        is_unclear = last is hit and any(each.start for each in at_site(case.controls[1], case.trial.site))
+    else:
+        is_unclear = last is hit
+    if is_unclear and not case.has_changed:
+        return None
+    code += " It may have passed the rest to its caller." if is_unclear else ""
+    return case.verdict(title, dynamodb, code, may_confirm=not is_unclear)
+
+
+def _has_noticed(case: Case, write: Exchange) -> bool:
+    """Return whether the caller has learnt of a failed write from the call, and not by reading the data."""
+    if not case.endings():
+        return case.has_failed and not case.later(write)
+    has_read_back = any(not each.writes for each in rest_after(case.run, write))
+    return case.has_other_result and not (has_read_back and case.has_only_other_numbers())
+
+
+def _lost_reply(case: Case) -> SiteVerdict | None:
+    hit = case.hit
+    retry = next((each for each in case.later(hit) if (each.site, each.keys) == (hit.site, hit.keys)), None)
+    if retry is None or (hit.origin.call != retry.origin.call and hit.digest != retry.digest):
+        return None
+    dynamodb = f"applied {_request(hit)}, and the reply was lost."
+    if retry.after and retry.after != hit.after and (retry.digest == hit.digest or case.has_changed):
+        key = next(key for key, item in retry.after.items() if item != hit.after.get(key))
+        code = f"sent it again, and {_change(hit.after.get(key, {}), retry.after[key])}."
+        return case.verdict("a write is applied twice", dynamodb, code)
+    if not (case.has_changed or case.has_other_result):
+        return None
+    if retry.is_condition_failed:
+        code = "sent it again, and took the failure of its own condition for somebody else's write."
+        return case.verdict("a write that has succeeded is treated as failed", dynamodb, code)
+    if retry.old_item != hit.old_item and not retry.error:
+        code = "sent it again, and relied on the old item in that reply, which the first attempt had replaced."
+        return case.verdict("a retried write returns its own effect", dynamodb, code)
+    return None
+
+
+def _change(first: Values, second: Values) -> str:
+    path = min((each for each in first.keys() & second.keys() if first[each] != second[each]), default="")
+    return f"{path} became {first[path]} and then {second[path]}" if path else "the item changed again"
+
+
+def _stale_read(case: Case) -> SiteVerdict | None:
+    hit, run = case.hit, case.run
+    rest = rest_after(run, hit)
+    if not (case.has_changed and case.twins):
+        return None
+    source = "a global index" if hit.lag == "stale-index" else "a replica"
+    dynamodb = f"answered {_request(hit)} from {source} that lacked the application's own last write."
+    before, after = (written(rest_after(*twin)) for twin in case.twins)
+    mask = case.mask
+    expected, actual = mask.bag(before), mask.bag(written(rest))
+    is_comparable = expected == mask.bag(after)
+    if is_comparable and actual - expected:
+        return case.verdict("a write relies on a stale read", dynamodb, "went on to write what it otherwise does not.")
+    if any(each.is_condition_failed for each in rest):
+        return None  # a condition has caught it
+    writes = [each for each in run.exchanges[: position_of(run, hit)] if each.writes and each.site is not None]
+    is_same_call = hit.origin.call != "" and writes[case.trial.hidden_write].origin.call == hit.origin.call
+    if is_same_call or not hit.origin.call:
+        code = "relied on seeing that write."
+        return case.verdict("a read misses the write before it", dynamodb, code, may_confirm=is_same_call)
+    if is_comparable and expected - actual and not (case.has_raised or case.has_other_result):
+        code = "left out a write, and did not tell its caller."
+        return case.verdict("a stale read skips a write", dynamodb, code, may_confirm=bool(case.endings()))
+    return None
+
+
+def _conflict(case: Case) -> SiteVerdict | None:
+    hit = case.hit
+    if hit.origin.call:  # the next transaction of a loop is no retry
+        is_retried = _attempts(case.run, hit) > min((_attempts(*twin) for twin in case.twins), default=1)
+    else:
+        is_retried = any(_is_alike(each, hit) for each in case.later(hit)[:RETRY_WITHIN])
+    if is_retried:
+        return None
+    if case.has_raised or _has_noticed(case, hit) or any(each.has_raised for each in case.endings()):
+        return None
+    # Without the result of the call, a failure that names the error may be that error itself.
+    may_be_passed_on = not case.endings() and case.has_failed and bool(_CONFLICT_ERROR.search(case.run.output))
+    dynamodb = f"cancelled {_request(hit)}, because another request was writing one of its items."
+    code = "neither tried again nor told its caller."
+    return case.verdict("a cancelled transaction is ignored", dynamodb, code, may_confirm=not may_be_passed_on)
+
+
+def _attempts(run: RecordedRun, write: Exchange) -> int:
+    """Count the writes like this one in its call into the application."""
+    return sum(each.origin.call == write.origin.call and _is_alike(each, write) for each in run.exchanges)
+
+
+def _is_alike(each: Exchange, write: Exchange) -> bool:
+    return each.writes and (each.site == write.site or each.keys == write.keys)
+
+
+def _duplicate_batch(case: Case) -> SiteVerdict | None:
+    site, (before, after) = case.trial.site, case.controls
+    dynamodb = "delivered a batch of stream records twice."
+    mask = case.mask
+    if len(changes := _changes(case.run, site, mask)) > len(_changes(after, site, mask)):
+        items = (
+            stored(run, {key for each in at_site(run, site) for key in each.after}) for run in (case.run, before, after)
+        )
+        if differs(*items):
+            old, new = changes[-1]
+            code = f"repeated {_request(case.hit)}, and {_change(old, new) if old else 'stored a second item'}."
+            return case.verdict("a repeated batch is applied twice", dynamodb, code)
+    if _raising(case.run, site) > _raising(after, site):
+        code = (
+            f"repeated {_request(case.hit)}, and failed on its own condition. Lambda would retry that batch for ever."
+        )
+        return case.verdict("a repeated batch fails", dynamodb, code)
+    return None
+
+
+def _changes(run: RecordedRun, site: CallSite, mask: Mask) -> list[tuple[Values, Values]]:
+    """Return each item before and after each write of the site that has changed it."""
+    items, changes = dict[str, Values](), []
+    for each in run.exchanges:
+        for key, item in each.after.items():
+            if each.site == site and (key not in items or mask.visible(items[key]) != mask.visible(item)):
+                changes.append((mask.visible(items.get(key, {})), mask.visible(item)))
+            items[key] = item
+    return changes
+
+
+def _raising(run: RecordedRun, site: CallSite) -> int:
+    """Count the failed conditions at the site after which the handler has raised."""
+    stacks = (run.endings.get(each.origin.request) for each in at_site(run, site) if each.is_condition_failed)
+    return sum(1 for stack in stacks if stack and stack[0] and stack[0].has_raised)
+
+
+_RULES: Final[Mapping[Kind, Callable[[Case], SiteVerdict | None]]] = {
+    "unprocessed": _unprocessed,
+    "short-page": _short_page,
+    "lost-reply": _lost_reply,
+    "stale-read": _stale_read,
+    "conflict": _conflict,
+    "duplicate-batch": _duplicate_batch,
+}

@@ -1,0 +1,68 @@
+"""Deletes tables when the suite's moto would have forgotten them."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from trizone.testing.redirect.child import ResetScope, ServerProcess
+from trizone.testing.redirect.patches import Patches
+
+
+class TableLifetimes:
+    """While `keeps_faults`, a reset deletes tables one by one instead of replacing their clusters."""
+
+    def __init__(self, server: ServerProcess, patches: Patches) -> None:
+        self.keeps_faults = False
+        self._server = server
+        self.seed = ""
+        self._checked = {""}
+        patches.wrap("moto.core.base_backend", "BackendDict.reset", self._mock_is_reset)
+        patches.wrap("moto.dynamodb.models", "DynamoDBBackend.reset", self._mock_is_reset)
+        patches.wrap("moto.moto_api._internal.models", "MotoAPIBackend.reset", self._server_is_reset)
+        patches.wrap("http.client", "HTTPConnection.putrequest", self._watch_http)
+
+    def use_seed(self, seed: str) -> None:
+        """Replace the tables of the previous seed, if this is another one. Raises ValueError for a bad seed."""
+        if seed not in self._checked:
+            self._server.call("check_seed", seed=seed)
+            self._checked.add(seed)
+        if seed != self.seed:
+            self.seed = seed
+            self.reset("seed")
+
+    @contextmanager
+    def temporary_tables(self) -> Iterator[None]:
+        """Afterwards delete the tables that the block has created, and renew the seed, unless a mock outlasts it."""
+        self._server.call("begin_test")
+        yield
+        if not is_mocking():
+            self.reset("test")
+
+    def reset(self, scope: ResetScope = "all") -> None:
+        """Delete the tables of this scope, and load the seed again."""
+        self._server.call("reset", scope=scope, seed=self.seed, in_place=self.keeps_faults)
+
+    def _mock_is_reset(self, original: Callable[..., None], backend: object) -> None:
+        original(backend)
+        self.reset("mock")
+
+    def _server_is_reset(self, original: Callable[..., None], backend: object) -> None:
+        original(backend)
+        self.reset()
+
+    def _watch_http(
+        self, original: Callable[..., None], connection: object, method: str, url: str, *others: Any, **keywords: Any
+    ) -> None:
+        """Follow a moto server in another process."""
+        if url == "/moto-api/reset":
+            self.reset()
+        original(connection, method, url, *others, **keywords)
+
+
+def is_mocking() -> bool:
+    """Whether a mock of moto is active."""
+    stubber = getattr(sys.modules.get("moto.core.models"), "botocore_stubber", None)
+    return stubber is not None and bool(stubber.enabled)

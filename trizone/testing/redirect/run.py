@@ -1,0 +1,142 @@
+"""One process's test run on Trizone, for pytest and unittest alike."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from typing import ClassVar, Final
+
+from trizone.testing.redirect.child import ServerProcess
+from trizone.testing.redirect.environments import ChildEnvironments, changed_environment, hidden_keys, set_variables
+from trizone.testing.redirect.identities import patch_identities
+from trizone.testing.redirect.lifetimes import TableLifetimes
+from trizone.testing.redirect.moto_buckets import MotoBuckets
+from trizone.testing.redirect.moto_stacks import MotoStacks
+from trizone.testing.redirect.patches import Patches
+from trizone.testing.redirect.redirect import Redirect
+from trizone.testing.redirect.summary import count_line, refusal_lines
+from trizone.toolkit.local.aws_environment import ENDPOINT_VARIABLES, IGNORES_ENDPOINTS, region_in
+from trizone.toolkit.terminal.text import printable
+
+ADVICE: Final = "These tests do not call DynamoDB, are marked trizone_off, or replace botocore's clients with mocks."
+SERVER_ENDED: Final = "Trizone's server ended before the tests did, so its requests are not counted."
+OFF: Final = "trizone_off"
+"""The marker, and the attribute of a test or its class, that leaves it to its mock."""
+
+
+class SuiteRun:
+    """Starts the server and redirects requests until `close`. `warnings` and `has_failed` are for the summary.
+
+    A run `for_ci` hides the user's credentials, and its runner fails if no request arrives.
+    """
+
+    current: ClassVar[SuiteRun | None] = None
+
+    def __init__(self, *, strict: bool = True, for_ci: bool = False) -> None:
+        self.for_ci = for_ci
+        self.has_failed = False
+        self.warnings: list[str] = []
+        self._stack = stack = ExitStack()
+        self.process = ServerProcess(strict=strict)
+        stack.callback(self.process.close)
+        self.patches = patches = Patches()
+        stack.callback(patches.close)
+        self.tables = TableLifetimes(self.process, patches)
+        self._redirect = Redirect(self.process, patches, self.warnings.append)
+        stack.callback(self._redirect.close)
+        patch_identities(patches, self._is_off)
+        MotoStacks(self.process, patches, self._is_off, self.warnings.append)
+        MotoBuckets(self.process, patches, self._is_off, self.warnings.append)
+        stack.enter_context(changed_environment({"AWS_EC2_METADATA_DISABLED": "true"}))
+        if for_ci:
+            stack.enter_context(hidden_keys(patches))
+        self._children = ChildEnvironments(self.process.endpoint, patches, hides_keys=for_ci)
+        self._children.export()
+        stack.callback(self.restore_endpoint_variables)
+        stack.callback(setattr, SuiteRun, "current", SuiteRun.current)
+        SuiteRun.current = self
+
+    def close(self) -> None:
+        """Undo the patches and stop the server."""
+        self._stack.close()
+
+    def leave_to_mock(self, is_off: bool) -> bool:
+        """Stop or resume the redirection of this process's calls, and return the previous state."""
+        before, self._redirect.is_off = self._redirect.is_off, is_off
+        return before
+
+    def _is_off(self) -> bool:
+        return self._redirect.is_off
+
+    def label_requests(self, origin: Callable[[int], str]) -> None:
+        """Give each request the header that a check needs; see `Redirect.origin`."""
+        self._redirect.origin = origin
+
+    def set_endpoint_variables(self) -> None:
+        """Show the endpoint in `os.environ`. Call it once the suite's imports have set their own variables."""
+        variables = self._own_variables()
+        self._redirect.hidden |= {name: was for name, own in variables.items() if (was := os.environ.get(name)) != own}
+        set_variables(variables)
+
+    def restore_endpoint_variables(self) -> None:
+        """Give the variables the values that they would have without this run, and stop redirecting children."""
+        self._children.stop()
+        set_variables({name: os.environ.get(name) for name in self._own_variables()} | self._redirect.hidden)
+
+    def _own_variables(self) -> dict[str, str]:
+        overridden = {IGNORES_ENDPOINTS: "false"} if IGNORES_ENDPOINTS in os.environ else {}
+        return dict.fromkeys(ENDPOINT_VARIABLES, self.process.endpoint) | overridden
+
+    def region_of(self, table: str = "") -> str:
+        """The region with this table. Among several, or without one, that of the latest request or the environment."""
+        regions = self.process.call("regions", table=table)
+        return str(self._redirect.region if self._redirect.region in regions else [*regions, region_in(os.environ)][0])
+
+    @contextmanager
+    def without_endpoint_variables(self) -> Iterator[None]:
+        """For a test that points its child processes at a cluster of its own."""
+        with self._children.paused(), changed_environment(self._redirect.hidden):
+            yield
+
+    def end_faults(self, test: str) -> None:
+        """End the faults of this test, and note those that no request has met."""
+        if self.tables.keeps_faults:
+            self.tables.keeps_faults = False
+            self.warnings += [f"a fault was never hit: {fault} in {test}" for fault in self.process.call("end_faults")]
+
+    def take_latest(self) -> str:
+        """The last requests since the previous call, a line each."""
+        with suppress(RuntimeError):
+            return "\n".join(map(printable, self.process.call("take_latest")))
+        return "Trizone's server has ended."
+
+    def requests(self) -> int:
+        """How many requests have arrived. If the server has died, this notes a warning and returns 0."""
+        try:
+            return int(self.process.call("requests"))
+        except RuntimeError:
+            self.warnings.append(SERVER_ENDED)
+            return 0
+
+    def refused(self) -> list[str]:
+        """Return a line for each distinct request that the server has refused as invalid."""
+        with suppress(RuntimeError):
+            return list(self.process.call("refused"))
+        return []
+
+    def summary(self, requests: int, refused: Sequence[str]) -> list[str]:
+        """Return the lines for the end of the run, with the requests of all its workers."""
+        lines = [*refusal_lines(refused), *(printable(f"Warning: {each}") for each in dict.fromkeys(self.warnings))]
+        if requests or SERVER_ENDED not in self.warnings:
+            lines.insert(0, count_line(requests, ADVICE, is_required=self.for_ci))
+        return lines
+
+
+def finish(run: SuiteRun) -> None:
+    """Print the summary and close the run."""
+    run.end_faults("this run")
+    refused = run.refused() if run.has_failed else []
+    print(*run.summary(run.requests(), refused), sep="\n", file=sys.stderr)
+    run.close()

@@ -1,0 +1,171 @@
+"""The port of the test server: it passes each request to its owner's cluster, and serves the routes for tests.
+
+Connections end here, so they survive a reset. No other server has these routes, so they never act on durable data.
+"""
+
+from __future__ import annotations
+
+import logging
+import socket
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from functools import partial
+from itertools import count
+from typing import Final, TypeVar
+
+import msgspec
+
+from trizone.cluster.faults.model import PATH as FAULTS_PATH
+from trizone.cluster.monitoring.audit import AdminChange
+from trizone.cluster.net.listener import Listener
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.dynamo.errors import ApiError, internal, unavailable, validation
+from trizone.router.admin.request_audit import RequestAudit
+from trizone.router.admin.routes import check_body_size, refuse_web_pages
+from trizone.router.http.cross_origin import CrossOrigin
+from trizone.router.http.limits import Limits
+from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
+from trizone.router.http.server import HttpServer
+from trizone.testing.server.addressing import Owner, owner_of
+from trizone.testing.server.options import ServerOptions
+from trizone.testing.server.refusals import RefusedRequests
+from trizone.testing.server.tenant import Tenant, error_response
+from trizone.testing.server.tenants import Tenants
+from trizone.toolkit.client.server_routes import CLOCK_PATH, RESET_PATH, AdvanceRequest, ClockReply, ResetRequest
+
+CHANGES_MAX: Final = 1_000
+"""The most resets and advances of the clock that run or wait for their turn."""
+NOBODY: Final = Owner("", "")
+_ROUTES: Final = (RESET_PATH.encode(), CLOCK_PATH.encode())
+_GUARDED: Final = (*_ROUTES, FAULTS_PATH.encode())
+_Body = TypeVar("_Body")
+
+_log = logging.getLogger(__name__)
+
+
+class Front:
+    """`requests` counts those for DynamoDB and Streams, `refused` has the invalid ones, and `on_answer` sees all.
+
+    A check replaces `pass_on`, which gives a request to its cluster.
+    """
+
+    def __init__(self, options: ServerOptions) -> None:
+        self.tenants = Tenants(options)
+        self.requests = 0
+        self.refused = RefusedRequests()
+        self.on_answer: Callable[[Owner, HttpRequest, HttpResponse], None] = lambda *_: None
+        self.pass_on: Callable[[Tenant, HttpRequest, Respond], None] = Tenant.handle
+        self._options = options
+        self._tasks = Tasks()
+        self._changes = 0
+        self._audit = RequestAudit(SystemClock())
+        self._numbers = count(1)  # of request ids
+
+    @asynccontextmanager
+    async def serving(self, bound: socket.socket) -> AsyncIterator[None]:
+        """Listen on this socket while the block runs."""
+        cross_origin = CrossOrigin(self._options.router.page_origins)
+        http = HttpServer(
+            cross_origin.guarding(self._handle),
+            SystemClock(),
+            limits=Limits(connections=self._options.router.connections_max),
+            cross_origin=cross_origin,
+            replies=self.tenants.replies,
+            abandon=self._abandon,
+        )
+        bound.setblocking(False)
+        listener = Listener(bound, http)
+        try:
+            yield
+        finally:
+            listener.close()
+            await http.close(0)
+            await self._tasks.stop()
+
+    async def close(self) -> None:
+        """End all clusters."""
+        await self.tenants.close()
+
+    def _handle(self, request: HttpRequest, respond: Respond) -> None:
+        options, owner = self._options, NOBODY
+        if options.isolates:
+            signature = request.headers.get(b"authorization", b"")
+            owner, request.target = owner_of(request.target, signature, signed_key_counts=options.isolates == "keys")
+        if request.headers.get(b"x-amz-target", b"").startswith(b"DynamoDB"):
+            self.requests += 1
+            respond = partial(self._report, owner, request, respond)
+        try:
+            if request.target.startswith(b"/key/"):
+                raise validation(
+                    "--key KEY and endpoints with /key/KEY need a key, and a server started with --isolate."
+                )
+            if request.target.startswith(_GUARDED):
+                self._guard(request)
+            if request.target.startswith(_ROUTES):
+                check_body_size(request, f"{RESET_PATH} or {CLOCK_PATH}")
+                if self._changes >= CHANGES_MAX:
+                    raise unavailable("Too many resets and advances of the clock are waiting")
+                request.leave_intake()
+                self._changes += 1
+                self._tasks.essential(self._serve(owner.key, request, respond))
+            else:
+                self.pass_on(self.tenants.of(owner), request, respond)
+        except ApiError as error:
+            request.leave_intake()
+            self._answer(request, respond, error)
+
+    def _guard(self, request: HttpRequest) -> None:
+        refuse_web_pages(request, "use faults, resets or the clock")
+        if self._options.router.faults != "on":
+            raise validation(
+                'This server allows no faults, resets or changes of its clock; start it with the setting faults = "on",'
+                " or a container with -e TRIZONE_FAULTS=on."
+            )
+
+    async def _serve(self, key: str, request: HttpRequest, respond: Respond) -> None:
+        try:
+            self._answer(request, respond, msgspec.json.encode(await self._perform(key, request)))
+        except ApiError as error:
+            self._answer(request, respond, error)
+        except Exception:
+            _log.exception("request failed")
+            self._answer(request, respond, internal())
+        finally:
+            self._changes -= 1
+
+    def _answer(self, request: HttpRequest, respond: Respond, result: bytes | ApiError) -> None:
+        """Respond to a request that no cluster has served, and audit it if it is a reset or sets the clock."""
+        answer = error_response(result) if isinstance(result, ApiError) else HttpResponse(200, result, "0")
+        if request.target.startswith(_ROUTES):
+            request.request_id = answer.request_id = f"server-{next(self._numbers)}"
+            change = AdminChange("AdvanceClock" if request.target.startswith(CLOCK_PATH.encode()) else "Reset")
+            error = result.type if isinstance(result, ApiError) else ""
+            self._audit.add(lambda: change, request, None, answer.status, error)
+        respond(answer)
+
+    async def _perform(self, key: str, request: HttpRequest) -> object:
+        if request.method not in (b"PUT", b"POST") or request.target not in _ROUTES:
+            raise validation(f"Use PUT on {RESET_PATH} or {CLOCK_PATH}, with the options in a JSON body.")
+        if request.target == CLOCK_PATH.encode():
+            return ClockReply(await self.tenants.advance_clock(key, _body(request, AdvanceRequest).seconds))
+        await self.tenants.reset(key, None if _body(request, ResetRequest).empty else self._options.prepare)
+        if not self._options.isolates:
+            await self.tenants.of(NOBODY).services()
+        return {}
+
+    def _report(self, owner: Owner, request: HttpRequest, respond: Respond, answer: HttpResponse) -> None:
+        self.refused.note(request, answer)
+        self.on_answer(owner, request, answer)
+        respond(answer)
+
+    def _abandon(self, request: HttpRequest) -> None:
+        for tenant in self.tenants:
+            tenant.abandon(request)
+
+
+def _body(request: HttpRequest, kind: type[_Body]) -> _Body:
+    try:
+        return msgspec.json.decode(request.body or b"{}", type=kind)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise validation(f"The request's body is not valid: {str(error)[:200]}.") from None

@@ -1,0 +1,74 @@
+"""Deploys the tables of a suite's mocked CloudFormation, each as a stack of its own."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import uuid
+from collections.abc import Callable
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from trizone.dynamo.errors import resource_in_use, validation
+from trizone.dynamo.table import Table
+from trizone.errors import ClientError
+from trizone.testing.server.addressing import Owner
+from trizone.testing.server.tenant import Tenant
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.stacks import StackClient, StackSource
+from trizone.toolkit.client.target import parse_endpoint
+
+
+class MockTables:
+    """The methods raise ApiError."""
+
+    def __init__(self) -> None:
+        self._stacks: dict[tuple[Owner, str], str] = {}  # by owner and TableId
+
+    async def deploy(self, tenant: Tenant, name: str, resource: str, earlier_name: str | None) -> Table:
+        """Create the table from its resource's JSON, or update or replace the table with the `earlier_name`."""
+        await self._delete_empty_stacks(tenant)
+        tables = await tenant.tables()
+        earlier = tenant.owner, tables.get(earlier_name or "", "")
+        if name in tables and (name != earlier_name or earlier not in self._stacks):
+            raise resource_in_use(f"Table already exists: {name}")
+        stack = self._stacks.get(earlier) or f"moto-{uuid.uuid4().hex}"
+        await _in_thread(tenant, partial(_deploy, stack, resource))
+        table = (await tenant.services()).router.catalog.table(name)
+        self._stacks.pop(earlier, None)
+        self._stacks[tenant.owner, table.table_id] = stack
+        return table
+
+    async def delete(self, tenant: Tenant, name: str) -> None:
+        """Delete the table, if it is from a stack."""
+        if stack := self._stacks.pop((tenant.owner, (await tenant.tables()).get(name, "")), None):
+            await _in_thread(tenant, partial(_delete, stack))
+
+    async def _delete_empty_stacks(self, tenant: Tenant) -> None:
+        """Resets and tests delete only the tables, and a region may have only so many stacks."""
+        alive = set((await tenant.tables()).values())
+        for owner, table_id in list(self._stacks):
+            if owner == tenant.owner and table_id not in alive:
+                await _in_thread(tenant, partial(_delete, self._stacks.pop((owner, table_id))))
+
+
+async def _in_thread(tenant: Tenant, action: Callable[[StackClient], None]) -> None:
+    address = (await tenant.services()).router.address
+    with closing(RouterClient(parse_endpoint(f"http://{address}"), {"AWS_REGION": tenant.owner.region})) as router:
+        try:
+            await asyncio.to_thread(action, StackClient(router))
+        except ClientError as error:
+            raise validation(re.sub(r"\S*table\.json(:\d+)?: ", "", str(error))) from None
+
+
+def _deploy(stack: str, resource: str, client: StackClient) -> None:
+    with TemporaryDirectory(prefix="trizone-table-") as folder:
+        (file := Path(folder, "table.json")).write_text(f'{{"Resources": {{"Table": {resource}}}}}')
+        with client.planned(StackSource(file, stack)) as plan:
+            client.apply(plan, delete_items=True)
+
+
+def _delete(stack: str, client: StackClient) -> None:
+    client.delete(stack, delete_items=True, confirm=lambda _: None)

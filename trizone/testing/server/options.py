@@ -1,0 +1,49 @@
+"""The options of the test server, and the settings that it passes to its clusters."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final, Literal, TypeAlias
+
+from trizone.cluster.configuration import implied_by
+from trizone.cluster.runtime.text_files import closest, suggestion
+from trizone.cluster.settings import AutoAdminSettings, RouterSettings, Settings, StorageNodeSettings
+from trizone.errors import CommandError
+from trizone.operator_tools.launcher.composition import overridden
+from trizone.testing.embedded.observable_settings import ADMIN_SETTINGS, NODE_SETTINGS, ROUTER_SETTINGS
+from trizone.toolkit.client.router_client import RouterClient
+
+Prepare: TypeAlias = Callable[[RouterClient], None]
+"""Deploys the stack and loads the seed into a new cluster. It blocks, and raises CommandError or ClientError."""
+HTTP_SETTINGS: Final = ("page_origins", "console_url", "root_status")
+OWN_SETTINGS: Final = ("faults", "log_level", "log_format", *HTTP_SETTINGS)
+DEFAULT_KEY: Final = "any"
+
+
+@dataclass
+class ServerOptions:
+    """`settings` are those of --set. The constructor raises CommandError."""
+
+    region: str = "us-east-1"
+    isolates: Literal["", "regions", "keys"] = ""
+    """What in a signature chooses a cluster. "keys" includes the region."""
+    default_key: str = DEFAULT_KEY
+    settings: Mapping[str, str] = field(default_factory=dict)
+    prepare: Prepare | None = None
+
+    def __post_init__(self) -> None:
+        known = {*ROUTER_SETTINGS, *NODE_SETTINGS, *ADMIN_SETTINGS, *OWN_SETTINGS}
+        if name := min(self.settings.keys() - known, default=""):
+            raise CommandError(f"--set: a single process has no setting {name}.{suggestion(closest(name, known))}")
+        self.router = overridden(RouterSettings(cluster_id="-", faults="on"), self.settings)
+        node = StorageNodeSettings(cluster_id="-", name="-", zone="-", data="-")
+        self.router_values = self._values(self.router, (*ROUTER_SETTINGS, *HTTP_SETTINGS))
+        self.admin_values = self._values(AutoAdminSettings(cluster_id="-", data="-"), ADMIN_SETTINGS)
+        self.node_values = self._values(node, NODE_SETTINGS)
+
+    def _values(self, defaults: Settings, names: tuple[str, ...]) -> dict[str, Any]:
+        given = {name: text for name, text in self.settings.items() if name in names}
+        typed = overridden(defaults, given) if given else defaults
+        values = {name: getattr(typed, name) for name in given}
+        return values | implied_by(values)

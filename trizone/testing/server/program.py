@@ -1,0 +1,47 @@
+"""`trizone run`: runs a user's command beside the test server."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Sequence
+from typing import Final
+
+from trizone.operator_tools.launcher.greeting import say
+from trizone.operator_tools.launcher.options import UpOptions
+from trizone.testing.redirect.summary import count_line, refusal_lines
+from trizone.testing.server.front import Front
+from trizone.testing.server.options import ServerOptions
+from trizone.testing.server.server import running_server
+from trizone.testing.server.user_command import passed_signals, run_command
+from trizone.toolkit.local.aws_environment import dummy_environment
+
+ADVICE: Final = (
+    "Does the command use moto, which needs --pytest, or start its own server, as pytest --trizone does? Do its "
+    "clients name their own endpoint, or is their SDK too old for AWS_ENDPOINT_URL_DYNAMODB?"
+)
+
+
+async def run_program(command: Sequence[str], up: UpOptions, options: ServerOptions, *, needs_requests: bool) -> int:
+    """Return the command's exit code, as a shell reports it. Raises CommandError."""
+    loop, stop, early_signals = asyncio.get_running_loop(), asyncio.Event(), list[int]()
+
+    def stop_early(number: int) -> None:
+        early_signals.append(number)
+        stop.set()
+
+    for number in passed_signals():
+        loop.add_signal_handler(number, stop_early, number)
+    async with running_server(up, options, stop) as (front, started):
+        if early_signals:
+            return 128 + early_signals[0]
+        code = await run_command(command, dummy_environment(os.environ, started.endpoint, options.region))
+    return report_end(front, code, needs_requests=needs_requests)
+
+
+def report_end(front: Front, code: int, *, needs_requests: bool) -> int:
+    """Print the number of requests, and the invalid ones if the command has failed. Return the run's exit code."""
+    say(count_line(front.requests, ADVICE, is_required=needs_requests))
+    for line in refusal_lines(front.refused.lines if code else []):
+        say(line)
+    return code or int(needs_requests and not front.requests)

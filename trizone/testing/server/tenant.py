@@ -1,0 +1,186 @@
+"""One temporary cluster of the test server, from its start to its end."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import re
+from collections.abc import Collection
+from contextlib import AsyncExitStack, closing
+from functools import partial
+
+from msgspec.structs import replace
+
+from trizone.cluster.runtime.clock import AdvancingClock
+from trizone.cluster.runtime.tasks import start
+from trizone.cluster.settings import LOG_SEGMENT_BYTES_MIN
+from trizone.dynamo.errors import ApiError, unavailable, validation
+from trizone.dynamo.table import encode_table
+from trizone.router.access.permissions import Arns
+from trizone.router.http.buffers import UnsentReplies
+from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
+from trizone.router.json_protocol import JsonProtocol
+from trizone.testing.embedded.services import Services
+from trizone.testing.server.addressing import Owner
+from trizone.testing.server.options import Prepare, ServerOptions
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import parse_endpoint
+from trizone.toolkit.local.temporary import temporary_folder
+
+HELD_MAX = 1_000
+"""The most requests that wait for a start or a seed. SDKs retry the others."""
+
+_log = logging.getLogger(__name__)
+
+
+def error_response(error: ApiError) -> HttpResponse:
+    """The answer to a request that no cluster has served."""
+    return JsonProtocol("").encode_error(error, "0", Arns("", ""))
+
+
+class Tenant:
+    """It starts at once. Requests wait until it has its seed, and each is answered even if the cluster ends first."""
+
+    def __init__(
+        self,
+        owner: Owner,
+        options: ServerOptions,
+        clock: AdvancingClock,
+        prepare: Prepare | None,
+        replies: UnsentReplies,
+    ) -> None:
+        self.owner = owner
+        self.seeded: set[str] = set()
+        """The ids of the tables that the seed has created."""
+        self.is_idle = False
+        """Whether it was cleared, and nobody has asked for it since."""
+        self._options = options
+        self._due: Prepare | None = None
+        self._services: Services | None = None
+        self._failure: ApiError | None = None
+        self._loader: RouterClient | None = None
+        self._unanswered: dict[int, tuple[HttpRequest, Respond]] = {}
+        self._held: list[HttpRequest] = []
+        self._stack = AsyncExitStack()
+        self._starting = start(partial(self._start, clock, prepare, replies))
+
+    async def services(self) -> Services:
+        """Wait for the start. Raises ApiError if it has failed, or the cluster has ended."""
+        while not self._starting.done():
+            await asyncio.wait([self._starting])
+        if self._failure is not None:
+            raise self._failure.detached()
+        assert self._services is not None
+        return self._services
+
+    def handle(self, request: HttpRequest, respond: Respond) -> None:
+        """Answer a request, at once or later."""
+        self._unanswered[id(request)] = request, respond
+        self.is_idle = False  # a reset may have come since the request was routed here
+        if self._due is not None and self._services is not None and request.method in (b"POST", b"PUT"):
+            self._starting = start(partial(self._open, self._services, self._due))
+            self._services = self._due = None
+        self._pass_on(request)
+
+    def abandon(self, request: HttpRequest) -> None:
+        """Tell the router that the client has gone, if this cluster has its request."""
+        if self._services is not None and id(request) in self._unanswered:
+            self._services.router.abandon(request)
+
+    async def tables(self) -> dict[str, str]:
+        """The TableId of each user's table, by name. Raises ApiError."""
+        return _table_ids(await self.services())
+
+    async def delete_tables(self, names: Collection[str], prepare: Prepare | None) -> None:
+        """Delete them even if they are protected. The next request waits for `prepare`. Raises ApiError."""
+        services = await self.services()
+        await services.faults.end_transitions()
+        catalog = services.router.catalog
+        for name in names:
+            if (table := catalog.table(name)).deletion_protection:
+                unprotected = encode_table(replace(table, deletion_protection=False))
+                version = catalog.topology.tables[table.id].version
+                await catalog.changes.update_table(name, unprotected, table.schema_version, version)
+            await catalog.changes.delete_table(name)
+        self._due = prepare
+
+    async def clear(self) -> bool:
+        """Delete all data, which is much quicker than a new start. Return False if only a new start would do."""
+        if self._services is None or self._failure is not None or self._unanswered:
+            return False
+        if self.is_idle:
+            return True
+        self.is_idle, self.seeded, self._due = True, set(), None
+        return await self._services.clear()
+
+    async def close(self) -> None:
+        """Stop the cluster and remove its data."""
+        self._failure = unavailable("The test server was reset or stopped during this request")
+        for request, _ in list(self._unanswered.values()):
+            self._pass_on(request)
+        if self._loader is not None:
+            self._loader.close()
+        await asyncio.wait([self._starting])
+        await self._stack.aclose()
+
+    async def _start(self, clock: AdvancingClock, prepare: Prepare | None, replies: UnsentReplies) -> None:
+        options, (key, region) = self._options, self.owner
+        try:
+            services = Services(
+                region,
+                self._stack.enter_context(temporary_folder()),
+                clock=clock,
+                replies=replies,
+                lazy_partitions=True,
+                router_settings=options.router_values | ({"account_id": key} if re.fullmatch("[0-9]{12}", key) else {}),
+                admin_settings=options.admin_values,
+                log_segment_bytes=LOG_SEGMENT_BYTES_MIN,
+                **options.node_values,
+            )
+            await self._open(await self._stack.enter_async_context(services), prepare)
+        except Exception as error:
+            _log.exception("a cluster did not start")
+            self._failure = validation(f"The test server could not start a cluster: {error}")
+            self._release()
+
+    async def _open(self, services: Services, prepare: Prepare | None) -> None:
+        """Load the seed, and then serve. Faults are meant for the test's requests, so the seed's go around them."""
+        if prepare is not None and self._failure is None:
+            router, before = services.router, _table_ids(services).values()
+            self._loader = RouterClient(parse_endpoint(f"http://{router.address}"), {"AWS_REGION": self.owner.region})
+            had_faults, router.faults.active = router.faults.active, False
+            try:
+                with closing(self._loader):
+                    await asyncio.to_thread(prepare, self._loader)
+            except Exception as error:  # the held requests need an answer in any case
+                self._failure = validation(str(error))
+            router.faults.active |= had_faults
+            self.seeded = set(_table_ids(services).values()).difference(before)
+        self._services = services
+        self._release()
+
+    def _release(self) -> None:
+        held, self._held = self._held, []
+        for request in held:
+            self._pass_on(request)
+
+    def _pass_on(self, request: HttpRequest) -> None:
+        if self._failure is not None:
+            request.leave_intake()
+            self._answer(request, error_response(self._failure))
+        elif self._services is not None:
+            self._services.router.queue.add(request, partial(self._answer, request))
+        elif len(self._held) < HELD_MAX:
+            self._held.append(request)
+        else:
+            request.leave_intake()
+            self._answer(request, error_response(unavailable("Too many requests are waiting for this cluster")))
+
+    def _answer(self, request: HttpRequest, answer: HttpResponse) -> None:
+        if waiting := self._unanswered.pop(id(request), None):
+            waiting[1](answer)
+
+
+def _table_ids(services: Services) -> dict[str, str]:
+    topology = services.router.catalog.topology
+    return {table.name: table.table_id for table in filter(None, map(topology.table_named, topology.table_names()))}

@@ -1,0 +1,307 @@
+"""The client of one running cluster. With its settings it calls the processes directly, and otherwise a router."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, closing, contextmanager, suppress
+from functools import cached_property, partial
+from pathlib import Path
+from typing import Any, TypeVar
+
+from google.protobuf.message import DecodeError
+
+from trizone.cluster.catalog.convert import user_from_wire
+from trizone.cluster.catalog.jobs import Job
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.admin import AdminClient
+from trizone.cluster.clients.commands import AdminCommand, AdminConnection, follow_job
+from trizone.cluster.clients.survey import PATH, Survey, take_survey
+from trizone.cluster.net.advertise import advertised
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.security.secrets import SecretError
+from trizone.cluster.settings import (
+    AutoAdminSettings,
+    ReplicatorSettings,
+    RouterSettings,
+    Settings,
+    StorageNodeSettings,
+)
+from trizone.cluster.wire import regions_pb2
+from trizone.cluster.wire.common_pb2 import CatalogUpdate
+from trizone.dynamo.access.condition_keys import may_have_denies, named_policies, unevaluable_denies
+from trizone.dynamo.access.user import User
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.table import decode_table
+from trizone.errors import CommandError, SetupError, UnreachableError
+from trizone.toolkit.client import replicators
+from trizone.toolkit.client.dynamo_client import UNSIGNED
+from trizone.toolkit.client.operator_access import operator_transport, settings_in, typed_errors
+from trizone.toolkit.client.router_client import RouterClient, client_error
+from trizone.toolkit.client.status_model import Status, status_of
+from trizone.toolkit.client.target import Endpoint, SettingsFiles, Target, needs_settings, parse_endpoint
+from trizone.toolkit.client.users import UsersClient, key_file_of
+from trizone.toolkit.local.data_directory import DataDirectory, ProcessRecord, RunFile, clusters_in, running_cluster
+
+KINDS: tuple[type[Settings], ...] = (RouterSettings, StorageNodeSettings, AutoAdminSettings, ReplicatorSettings)
+_Result = TypeVar("_Result")
+
+
+class ClusterClient:
+    """Its methods block, and they and its properties raise ClientError."""
+
+    def __init__(self, target: Target, variables: Mapping[str, str]) -> None:
+        self._single_process = _single_process_in(target)
+        self.target = self._single_process or target
+        self._variables = variables
+
+    def regions(self) -> list[ClusterClient]:
+        """This client, or one for each running region in the data directory of `trizone up --regions`."""
+        if not isinstance(self.target, Path):
+            return [self]
+        with typed_errors():
+            clusters = clusters_in(self.target)
+            running = [each for each in clusters if each.in_use()]
+        return [ClusterClient(each.path, self._variables) for each in running or clusters]
+
+    @cached_property
+    def settings(self) -> Settings:
+        """The settings of one of the processes. An endpoint has none."""
+        if not isinstance(self.target, SettingsFiles):
+            return self.router_settings
+        try:
+            return settings_in(self.target.paths, KINDS)
+        except SetupError:
+            with suppress(SetupError):  # another service's variable in the environment may have decided the kind
+                return self.router_settings
+            raise
+
+    @cached_property
+    def router_settings(self) -> RouterSettings:
+        """Users and backups need them, for the key file and the archive."""
+        if self._single_process:
+            raise SetupError("This command does not work on trizone up --single-process; use --ephemeral.")
+        if isinstance(self.target, Endpoint):
+            raise needs_settings(
+                self.target, "name its data directory with --data, or a router's settings with --config"
+            )
+        if isinstance(self.target, SettingsFiles):
+            return settings_in(self.target.paths, [RouterSettings])
+        with typed_errors():
+            return settings_in([str(running_cluster(self.target).config / "router-1.toml")], [RouterSettings], {})
+
+    @cached_property
+    def routers(self) -> list[RouterClient]:
+        """Each router of `trizone up`, the endpoint in a router's settings, or the routers that a survey finds."""
+        if isinstance(self.target, Endpoint):
+            return [RouterClient(self.target, self._variables)]
+        settings, run = self.settings, self._run_file()
+        if run is None and isinstance(settings, RouterSettings) and not settings.listen.endswith(":0"):
+            addresses = [_reachable(settings.listen)]
+        elif run is None:
+            addresses = list(self.status().own_addresses)
+        else:
+            addresses = [each.address for each in run.processes if each.role == "router"]
+        if not addresses:
+            raise UnreachableError(f"No router of cluster {settings.cluster_id} is known; name one with --endpoint.")
+        routers = [self.router_at(address) for address in addresses]
+        return routers if run else _own(routers, settings.cluster_id)
+
+    def router_at(self, address: str) -> RouterClient:
+        """A client of the cluster's router at host:port. It has not been called yet."""
+        if isinstance(self.target, Endpoint):
+            return RouterClient(parse_endpoint(address)._replace(scheme=self.target.scheme), self._variables)
+        settings = self.settings
+        variables = {"AWS_REGION": settings.region}
+        if settings.tls_authorities and (isinstance(self.target, Path) or not os.environ.get("AWS_CA_BUNDLE")):
+            variables["AWS_CA_BUNDLE"] = settings.tls_authorities
+        return RouterClient(parse_endpoint(_scheme(settings) + address), {**variables, **self._variables})
+
+    def launched_processes(self) -> Sequence[ProcessRecord]:
+        """The processes of `trizone up`, without calling any. Other targets have none."""
+        return run.processes if (run := self._run_file()) else ()
+
+    @property
+    def router(self) -> RouterClient:
+        """The first of `routers`."""
+        return self.routers[0]
+
+    def endpoint(self) -> Endpoint:
+        """The endpoint for applications, which all routers of `trizone up` share."""
+        return parse_endpoint(run.endpoint) if (run := self._run_file()) else self.router.probe()
+
+    @contextmanager
+    def api(self) -> Iterator[RouterClient]:
+        """A router that answers, for DynamoDB's API. An ApiError that leaves the block becomes a ClientError."""
+        with closing(RouterClient(self.router.probe(), self.router.variables)) as client:
+            try:
+                yield client
+            except ApiError as error:
+                advice = " Set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION."
+                raise client_error(error, advice if error.type in UNSIGNED else "") from None
+
+    def survey(self, path: str = PATH) -> Survey:
+        """What the processes say about themselves. `path` is the page to read if a router has to ask them."""
+        if isinstance(self.target, Endpoint):
+            return self.router.ask(Survey, "GET", path)
+        admins, nodes = self._addresses()
+        file_users = _file_users(self.settings)
+        survey = asyncio.run(survey_as_operator(self.settings, admins, nodes, file_users))
+        if isinstance(self.target, SettingsFiles) and not survey.reports and not any(survey.members.values()):
+            raise UnreachableError(
+                f"No process of cluster {self.settings.cluster_id} answers at {', '.join([*admins, *nodes])}: "
+                "they are down, or they refuse the join token or the certificate."
+            )
+        survey.unevaluable_denies.extend(unevaluable_denies(file_users, ()))
+        return survey
+
+    def status(self, path: str = PATH) -> Status:
+        """The survey, evaluated."""
+        return self.evaluate(self.survey(path))
+
+    def evaluate(self, survey: Survey) -> Status:
+        """The status that a survey of this cluster shows."""
+        if isinstance(self.target, Endpoint):
+            try:
+                return status_of(str(self.router.endpoint), survey)
+            except DecodeError:
+                raise self.router.foreign() from None
+        if run := self._run_file():
+            return status_of(run.endpoint, survey, run.processes)
+        settings = self.settings
+        endpoint = _scheme(settings) + _reachable(settings.listen) if isinstance(settings, RouterSettings) else ""
+        return status_of(endpoint, survey)
+
+    def run(self, command: AdminCommand[_Result]) -> _Result:
+        """The result of one of `trizone.cluster.clients.commands`."""
+        return self.router.run(command) if isinstance(self.target, Endpoint) else self.with_admin(command.run)
+
+    def follow_job(self, job_id: str, progress: Callable[[Job], None]) -> Job:
+        """The job once it has ended. `progress` gets each state before that."""
+        if not isinstance(self.target, Endpoint):
+            return self.with_admin(lambda admin: follow_job(admin.run, job_id, progress))
+        return asyncio.run(follow_job(lambda command: asyncio.to_thread(self.router.run, command), job_id, progress))
+
+    def with_admin(self, work: Callable[[AdminConnection], Awaitable[_Result]]) -> _Result:
+        """Run `work` in `admin`'s block."""
+
+        async def connected() -> _Result:
+            async with self.admin() as admin:
+                return await work(admin)
+
+        return asyncio.run(connected())
+
+    @asynccontextmanager
+    async def admin(self) -> AsyncIterator[AdminConnection]:
+        """Auto-admin, called with the settings. An ApiError that leaves the block becomes a ClientError."""
+        async with operator_transport(self.settings) as transport:
+            addresses = self.router_settings.auto_admins if isinstance(self.target, Path) else self._addresses()[0]
+            client = AdminClient(transport, addresses)
+            try:
+                yield AdminConnection(client, Topology(self.settings.cluster_id), SystemRandom())
+            except ApiError as error:
+                raise client_error(error) from None
+
+    def users(self, key_file: Path | None = None) -> UsersClient:
+        """The users, which no router manages. `key_file` replaces the cluster's."""
+        return UsersClient(self.with_admin, key_file_of(self.router_settings, key_file))
+
+    def links(self) -> dict[str, Any]:
+        """Each region's regions.StatusReply; None if its replicator does not answer."""
+        if isinstance(self.target, Endpoint):
+            return replicators.links_through(self.router)
+        return asyncio.run(replicators.links(self.target))
+
+    def compare(self, table: str) -> dict[str, regions_pb2.CompareReply]:
+        """Have each region compare a global table with the others, and mend it."""
+        if isinstance(self.target, Endpoint):
+            raise needs_settings(self.target, "name a replicator's settings with --config")
+        return asyncio.run(replicators.compare(self.target, table))
+
+    def _run_file(self) -> RunFile | None:
+        """None unless the target is a data directory."""
+        if not isinstance(self.target, Path):
+            return None
+        with typed_errors():
+            if (run := running_cluster(self.target).run_file()) is None:
+                raise UnreachableError(f"The cluster in {DataDirectory(self.target)} is not running.")
+        return run
+
+    def _addresses(self) -> tuple[Sequence[str], Sequence[str]]:
+        """The auto-admins and storage nodes that the run file or the settings name."""
+        settings = self.settings
+        if run := self._run_file():
+            admins = [each.address for each in run.processes if each.role == "autoadmin"]
+            return admins, [each.address for each in run.processes if each.role == "storagenode"]
+        if isinstance(settings, AutoAdminSettings):
+            return sorted((_reachable(settings.listen), *settings.others)), ()
+        if isinstance(settings, StorageNodeSettings):
+            return settings.auto_admins, (settings.advertise or _reachable(settings.listen),)
+        assert isinstance(settings, RouterSettings | ReplicatorSettings)
+        if not settings.auto_admins and not settings.seeds:
+            raise SetupError("These settings name no auto_admins; add the file of one process with another --config.")
+        return settings.auto_admins, settings.seeds
+
+
+def _file_users(settings: Settings) -> list[User]:
+    """The users of a router's credentials file, if this process may read it."""
+    if isinstance(settings, RouterSettings) and settings.credentials_file:
+        from trizone.router.access.credentials_file import read_credentials
+
+        with suppress(SecretError):
+            return [key.user for key in read_credentials(settings.credentials_file)]
+    return []
+
+
+def _unmatched_denies(settings: Settings, file_users: Sequence[User], catalog: CatalogUpdate) -> list[str]:
+    """Check the policies that have a Deny. Only a router's settings tell the account and the regions."""
+    users = (user_from_wire(each).user for each in catalog.users if may_have_denies(each.definition.decode()))
+    tables = (decode_table(each.definition) for each in catalog.tables if may_have_denies(each.definition.decode()))
+    if not (policies := [each for each in named_policies((*file_users, *users), tables) if may_have_denies(each[1])]):
+        return []
+    from trizone.router.admin.policy_lint import unmatched_denies  # slow, because it loads every API
+
+    if isinstance(settings, RouterSettings):
+        return unmatched_denies(policies, settings.account_id, {settings.region, *settings.regions})
+    return unmatched_denies(policies, "*", ["*"])
+
+
+def _single_process_in(target: Target) -> Endpoint | None:
+    """The endpoint, if a test server runs in this directory: its services have no ports of their own."""
+    with suppress(CommandError):
+        if isinstance(target, Path) and (run := DataDirectory(target).run_file()) and run.is_single_process:
+            return parse_endpoint(run.endpoint) if DataDirectory(target).in_use() else None
+    return None
+
+
+def _own(routers: list[RouterClient], cluster_id: str) -> list[RouterClient]:
+    """An address such as 127.0.0.1:8000 leads to another cluster on another machine, or once its own has stopped."""
+    own, errors = [], []
+    for router in routers:
+        try:
+            router.check_cluster(cluster_id)
+            own.append(router)
+        except UnreachableError as error:
+            errors.append(error)
+    if not own:
+        raise errors[0]
+    return own
+
+
+def _reachable(listen: str) -> str:
+    return advertised(listen) or listen
+
+
+def _scheme(settings: Settings) -> str:
+    """Only a router's settings tell it."""
+    return f"http{'s' if settings.https_certificate else ''}://" if isinstance(settings, RouterSettings) else ""
+
+
+async def survey_as_operator(
+    settings: Settings, admins: Sequence[str], nodes: Sequence[str], file_users: Sequence[User] = ()
+) -> Survey:
+    """Survey the cluster with the join token and certificates that go with `settings`. Raises SetupError."""
+    async with operator_transport(settings) as transport:
+        find = partial(_unmatched_denies, settings, file_users)
+        return await take_survey(transport, settings.cluster_id, settings.region, admins, nodes, find_unmatched=find)

@@ -1,0 +1,93 @@
+"""Reads a cluster's settings and authenticates to its processes, with the operator's certificate if the cluster uses
+TLS.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import getpass
+import os
+import socket
+import time
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from trizone.cluster.configuration import read_closest_settings
+from trizone.cluster.net.grpc_security import Security, security_of
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.security.access import OPERATOR
+from trizone.cluster.settings import Settings, SettingsError
+from trizone.errors import CommandError, SetupError, UnreachableError
+from trizone.toolkit.terminal.text import command_line
+
+FOLDER = "certs"
+"""Where `trizone up --tls` keeps certificates in the data directory."""
+_Kind = TypeVar("_Kind", bound=Settings)
+
+
+def files_of(folder: Path, role: str) -> dict[str, str]:
+    """The settings that name the files of a role's certificate."""
+    return {
+        "tls_certificate": f"{folder}/{role}.pem",
+        "tls_key": f"{folder}/{role}-key.pem",
+        "tls_authorities": f"{folder}/ca.pem",
+    }
+
+
+def operator_security(settings: Settings) -> Security:
+    """A command's credentials for the cluster with these settings. The operator's certificate is expected next to the
+    one that they name. Raises SetupError.
+    """
+    if settings.tls_certificate:
+        folder = Path(settings.tls_certificate).parent
+        if not (folder / "operator.pem").exists():
+            raise SetupError(
+                f"There is no {folder}/operator.pem, which commands need. Copy it there with operator-key.pem, or, if "
+                f"the authority's key is there: {command_line('certs', 'issue', 'operator', '--directory', folder)}"
+            )
+        files = {**files_of(folder, OPERATOR), "tls_authorities": settings.tls_authorities}
+        settings = msgspec.structs.replace(settings, **files)
+    with typed_errors():
+        return dataclasses.replace(security_of(settings, OPERATOR, time.time), login=_login())
+
+
+def _login() -> str:
+    """Return USER@HOST of this process."""
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):  # a container may run as an id that has no name
+        user = str(os.getuid())
+    return f"{user}@{socket.gethostname()}"
+
+
+@asynccontextmanager
+async def operator_transport(settings: Settings) -> AsyncIterator[GrpcTransport]:
+    """A transport with `operator_security`."""
+    transport = GrpcTransport(operator_security(settings))
+    try:
+        yield transport
+    finally:
+        await transport.close()
+
+
+def settings_in(
+    paths: Sequence[str], kinds: Sequence[type[_Kind]], variables: Mapping[str, str] | None = None
+) -> _Kind:
+    """The settings in these files and `variables` or the environment, as the closest of `kinds`. Raises SetupError."""
+    with typed_errors():
+        return read_closest_settings(kinds, paths, os.environ if variables is None else variables)
+
+
+@contextmanager
+def typed_errors() -> Iterator[None]:
+    """Turn the errors of settings and data directories into ClientErrors."""
+    try:
+        yield
+    except SettingsError as error:
+        raise SetupError(str(error)) from None
+    except CommandError as error:
+        raise (UnreachableError if error.code == 1 else SetupError)(str(error)) from None

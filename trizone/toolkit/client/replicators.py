@@ -1,0 +1,87 @@
+"""Calls the replicators of global tables. All functions raise ClientError."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from google.protobuf.message import DecodeError
+
+from trizone.cluster.clients.survey import REGIONS_PATH, ReplicatorSurvey
+from trizone.cluster.net.transport import TransportError
+from trizone.cluster.settings import ReplicatorSettings
+from trizone.cluster.wire.regions_pb2 import CompareReply, CompareRequest, StatusReply, StatusRequest
+from trizone.errors import SetupError, UnreachableError
+from trizone.toolkit.client.operator_access import operator_transport, settings_in, typed_errors
+from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import SettingsFiles
+from trizone.toolkit.local.data_directory import DataDirectory, known_replicators
+
+TIMEOUT_S = 3.0
+COMPARE_S = 3_600.0
+
+
+async def links(target: Path | SettingsFiles) -> dict[str, StatusReply | None]:
+    """Each region's status; None if its replicator does not answer."""
+    found: dict[str, StatusReply | None] = {}
+    for each in _replicators(target):
+        try:
+            answer = await _call(each, "Regions/Status", StatusRequest(cluster_id=each.cluster_id), TIMEOUT_S)
+            found[each.region] = StatusReply.FromString(answer)
+        except UnreachableError:
+            found[each.region] = None
+    return found
+
+
+def links_through(router: RouterClient) -> dict[str, StatusReply | None]:
+    """The router's region, with the reply of its first replicator that answers, and the journals of their owner."""
+    survey = router.ask(ReplicatorSurvey, "GET", REGIONS_PATH)
+    if not survey.replies:
+        raise SetupError(
+            f"The router at {router.endpoint} knows no replicator. If its region has one, name it in the router's "
+            "setting replicators, or give this command the replicator's settings with --config."
+        )
+    try:
+        replies = [StatusReply.FromString(each) for each in survey.replies if each]
+    except DecodeError:
+        raise router.foreign() from None
+    if not replies:
+        return {survey.region: None}
+    first = replies[0]
+    owner = next((each for each in replies if any(not journal.standby for journal in each.journals)), first)
+    if owner is not first:
+        first.ClearField("journals")
+        first.journals.extend(owner.journals)
+    return {survey.region: first}
+
+
+async def compare(target: Path | SettingsFiles, table: str) -> dict[str, CompareReply]:
+    """Each region's comparison."""
+    found = {}
+    for each in _replicators(target):
+        request = CompareRequest(cluster_id=each.cluster_id, table=table)
+        found[each.region] = CompareReply.FromString(await _call(each, "Regions/Compare", request, COMPARE_S))
+    return found
+
+
+async def _call(to: ReplicatorSettings, method: str, request: StatusRequest | CompareRequest, seconds: float) -> bytes:
+    async with operator_transport(to) as transport:
+        try:
+            return await transport.call(to.listen, method, request.SerializeToString(), seconds)
+        except (TransportError, OSError) as error:
+            raise UnreachableError(f"The replicator of {to.region} does not answer: {error}.") from None
+
+
+def _replicators(target: Path | SettingsFiles) -> list[ReplicatorSettings]:
+    """The replicator with these settings, or those that run below a data directory."""
+    if isinstance(target, SettingsFiles):
+        return [settings_in(target.paths, [ReplicatorSettings])]
+    data = Path(os.path.abspath(target))  # "." has no name
+    with typed_errors():
+        if data.name in known_replicators(data.parent):  # the folder of one region
+            data = data.parent
+        if not (regions := [DataDirectory(data / name) for name in sorted(known_replicators(data))]):
+            raise SetupError(f"There are no regions in {data}; name their folder with --data.")
+        if not (files := [str(each.config / "replicator.toml") for each in regions if each.in_use()]):
+            raise UnreachableError(f"The regions in {data} are not running.")
+    return [settings_in([file], [ReplicatorSettings], {}) for file in files]

@@ -1,0 +1,164 @@
+"""The client of one router: DynamoDB's API, and Trizone's admin routes."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import re
+import ssl
+from collections.abc import Mapping
+from typing import Any, Final, TypeVar, get_type_hints
+
+import msgspec
+
+from trizone.cluster.clients.commands import PATH as COMMANDS_PATH
+from trizone.cluster.clients.commands import AdminCommand
+from trizone.cluster.faults.model import PATH as FAULTS_PATH
+from trizone.cluster.faults.model import FaultError, FaultStatus, fault_from
+from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
+from trizone.cluster.monitoring.hot_keys import HotKeys
+from trizone.cluster.monitoring.kept_requests import PATH as KEPT_PATH
+from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
+from trizone.dynamo.strict import StrictRule, rules_in_force
+from trizone.errors import AccessError, ClientError, NoRouterError, RefusedError, UnreachableError
+from trizone.router.http.messages import CLUSTER_HEADER, HEALTH_HEADER, STRICT_HEADER, cluster_tag
+from trizone.toolkit.client.dynamo_client import DynamoClient
+from trizone.toolkit.client.server_routes import CLOCK_PATH, RESET_PATH
+from trizone.toolkit.client.target import Endpoint
+from trizone.toolkit.terminal.text import printable
+
+TIMEOUT_S: Final = 15.0
+COMMAND_TIMEOUT_S: Final = 120.0
+"""A command may wait for an election, for a node to start or for a partition to split."""
+_Result = TypeVar("_Result")
+ADVICE = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to an admin's key and AWS_REGION to the cluster's region."
+
+
+class RouterClient(DynamoClient):
+    """Adds the admin routes. Their methods raise ClientError, and are never retried."""
+
+    headers: Mapping[str, str] = {}
+    """Those of the last response from an admin route or `probe`, with names in lower case."""
+
+    def probe(self, timeout_s: float = TIMEOUT_S) -> Endpoint:
+        """Return the endpoint, with the scheme that it answers."""
+        self._request("GET", "/", b"", timeout_s)
+        return self.endpoint
+
+    def check_cluster(self, cluster_id: str) -> None:
+        """Raise ClientError unless the router belongs to this cluster. It sends no credentials."""
+        unsigned = RouterClient(self.endpoint, {**self.variables, "AWS_ACCESS_KEY_ID": ""})
+        self.endpoint = unsigned.probe()
+        if unsigned.headers.get(CLUSTER_HEADER) != cluster_tag(cluster_id):
+            raise UnreachableError(
+                f"The server at {self.endpoint} is not a router of cluster {cluster_id}, or is too old to tell; "
+                "name the cluster with --endpoint."
+            )
+
+    def run(self, command: AdminCommand[_Result]) -> _Result:
+        """Have the router run a command."""
+        try:
+            body = msgspec.json.encode(command)
+        except UnicodeEncodeError:
+            raise RefusedError("A name or key is not UTF-8.") from None
+        kind: type[_Result] = get_type_hints(command.run)["return"]
+        return self.ask(kind, "PUT", COMMANDS_PATH + type(command).__name__, body, COMMAND_TIMEOUT_S)
+
+    def faults(self, method: str, id_: int | None = None, timeout_s: float = COMMAND_TIMEOUT_S) -> list[FaultStatus]:
+        """GET or DELETE one fault or all."""
+        return self.ask(list[FaultStatus], method, FAULTS_PATH + ("" if id_ is None else f"/{id_}"), b"", timeout_s)
+
+    def add_fault(self, kind: str, **options: Any) -> int:
+        """Set a fault, and return its id. Raises FaultError for wrong options."""
+        try:
+            body = msgspec.json.encode(fault_from({"kind": kind, **options}))
+        except UnicodeEncodeError:
+            raise FaultError("The options of a fault must be valid Unicode.") from None
+        return self.ask(list[FaultStatus], "PUT", FAULTS_PATH, body, COMMAND_TIMEOUT_S)[0].id
+
+    def hot_keys(self, table: str) -> list[HotKeys]:
+        """Return the hot keys of the table and its global indexes, or none if there is no such table."""
+        is_name = re.fullmatch(r"[A-Za-z0-9_.-]{3,255}", table)
+        return self.ask(list[HotKeys], "GET", HOT_KEYS_PATH + table) if is_name else []
+
+    def ask(
+        self, kind: type[_Result], method: str, path: str, body: bytes = b"", timeout_s: float = TIMEOUT_S
+    ) -> _Result:
+        """Call an admin route, and decode its response as `kind`."""
+        try:
+            return msgspec.json.decode(self._request(method, path, body, timeout_s), type=kind)
+        except msgspec.DecodeError:
+            raise self.foreign() from None
+
+    def foreign(self) -> UnreachableError:
+        """Return the error for a response that cannot be decoded."""
+        return UnreachableError(f"The server at {self.endpoint} is not a Trizone router.")
+
+    def _request(self, method: str, path: str, body: bytes, timeout_s: float) -> bytes:
+        """Call an admin route. Each call has a new connection, because it is not retried."""
+        problem: Exception | None = None
+        # HTTPS comes first, so that the signature is encrypted where the router offers it.
+        for scheme in [self.endpoint.scheme] if self.endpoint.scheme else ["https", "http"]:
+            tried, is_connected = self.endpoint._replace(scheme=scheme), False
+            try:
+                with contextlib.closing(self._connection(tried, timeout_s)) as connection:
+                    connection.connect()
+                    is_connected = True
+                    headers = {HEALTH_HEADER: "1"} if path == "/" else {}
+                    response, content = self._exchange(connection, method, path, body, headers)
+            except ApiError as error:
+                raise _refusal(tried, path, error) from None
+            except ssl.SSLCertVerificationError as error:
+                raise UnreachableError(
+                    f"The certificate of {tried} is not trusted ({error.verify_message}); "
+                    "name its authority's certificate in AWS_CA_BUNDLE."
+                ) from None
+            except (OSError, ValueError, http.client.HTTPException) as error:
+                problem = error
+                if is_connected and method != "GET":
+                    raise UnreachableError(
+                        f"{tried} did not answer the command. Check whether it took effect before you repeat it."
+                    ) from None
+                if is_connected:
+                    break
+            else:
+                self.endpoint, self.headers = tried, {name.lower(): value for name, value in response.getheaders()}
+                return content
+        reason = problem.strerror or problem if isinstance(problem, OSError) else "the exchange is not valid HTTP"
+        raise NoRouterError(f"No Trizone router answers at {self.endpoint}: {reason}.")
+
+
+def strict_rules_of(router: RouterClient) -> frozenset[StrictRule]:
+    """Ask the router which rules its setting `strict` has turned on. This needs no permission. Raises ClientError."""
+    router.probe()
+    return rules_in_force(is_strict=STRICT_HEADER in router.headers)
+
+
+def client_error(error: ApiError, advice: str = "") -> ClientError:
+    """Return the error as a sentence, followed by any `advice` on credentials."""
+    text = printable(error.message).rstrip(". ")
+    kind = AccessError if advice else UnreachableError if error.status >= 500 else RefusedError
+    return kind(text + ("" if text.endswith("?") else ".") + advice, error.reason)
+
+
+def _refusal(endpoint: Endpoint, path: str, error: ApiError) -> ClientError:
+    is_command = path.startswith(COMMANDS_PATH)
+    if error.type == "ValidationException" or (
+        (is_command or path.startswith(FAULTS_PATH)) and error.type == "ServiceUnavailable"
+    ):
+        return client_error(error)
+    if error.status == 400 and error.type != NOT_AN_API_ERROR:
+        return AccessError(f"{endpoint} refused the request: {printable(error.message).rstrip('. ')}. {ADVICE}")
+    if path.endswith((RESET_PATH, CLOCK_PATH)):
+        return RefusedError(
+            "Nothing was changed: this is not a test server. Start one with trizone up --single-process."
+        )
+    if path.startswith(KEPT_PATH) and error.status == 404:
+        return RefusedError(f"The server at {endpoint} is too old to keep requests, or is not a Trizone router.")
+    if is_command and error.status == 404:
+        return RefusedError(
+            f"The server at {endpoint} is too old for this command, or is not a Trizone router; "
+            "name the cluster with --config or --data."
+        )
+    advice = "name a router's endpoint" if path == "/" else "try --config or --data, if it is Trizone at all"
+    return UnreachableError(f"{endpoint} answers {path} with HTTP status {error.status}; {advice}.")

@@ -1,0 +1,132 @@
+"""The plan of a deployment, as it is made from the description of a change set."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, Final, TypeAlias
+
+import orjson
+
+from trizone.errors import RefusedError
+from trizone.formats.templates.errors import TemplateError
+from trizone.formats.templates.files.loading import LoadedTemplate
+from trizone.toolkit.terminal.text import printable
+
+Members: TypeAlias = dict[str, Any]
+
+NAME_ADVICE: Final = "Give this project's stack another --name, or give this name to replace that stack."
+_SAFEGUARDS: Final = frozenset(("DeletionPolicy", "UpdateReplacePolicy", "DeletionProtectionEnabled", "ResourcePolicy"))
+
+
+@dataclass(frozen=True)
+class PlannedChange:
+    """`action` is create, adopt, update, replace or delete. `has_items` is None if it is unknown.
+
+    `deleted_regions` are the other regions in which a replica is deleted.
+    """
+
+    action: str
+    logical_id: str
+    type: str
+    physical_id: str
+    properties: list[str]
+    retains: bool
+    deletes_table: bool
+    has_items: bool | None
+    deleted_regions: list[str]
+    error: str
+
+
+@dataclass(frozen=True)
+class ProposedChanges:
+    """A change set. Even without `changes` it may not be empty: outputs or skipped resources can differ.
+
+    `loss` is a sentence on what it deletes, or "" if none of that can have items. `at_risk` names those that can.
+    It `is_foreign` if the stack appears to be another project's, and `takeover` is a sentence if it could also harm
+    that project. `seeds` are files of items, by their tables.
+    """
+
+    name: str
+    stack_id: str
+    id: str
+    is_empty: bool
+    changes: list[PlannedChange]
+    skipped: dict[str, str]
+    warnings: list[str]
+    loss: str
+    at_risk: list[str]
+    takeover: str = ""
+    seeds: tuple[tuple[str, Path], ...] = ()
+    is_foreign: bool = False
+
+    def check(self) -> None:
+        """Raises RefusedError if applying it must fail."""
+        if errors := [printable(each.error) for each in self.changes if each.error]:
+            raise RefusedError("\n".join(errors))
+
+
+def as_foreign(plan: ProposedChanges, *, is_irreversible: bool) -> ProposedChanges:
+    """Return the plan with a warning about the other project, and with a `takeover` if it could harm that one."""
+    cause = f"The stack {plan.name} appears to be another project's"
+    takeover = ""
+    if any(each.action in ("delete", "replace") for each in plan.changes):
+        takeover = f"{cause}, and this would replace its resources."
+    elif is_irreversible or any(_SAFEGUARDS.intersection(each.properties) for each in plan.changes):
+        takeover = f"{cause}, and this would put its data at risk."
+    advice = f"If this project has only moved, add --name {plan.name}; otherwise give it another --name."
+    warning = f"{takeover} {NAME_ADVICE}" if takeover else f"{cause}, and both would share it. {advice}"
+    return replace(plan, is_foreign=True, takeover=takeover, warnings=[*plan.warnings, warning])
+
+
+def located(error: Mapping[str, Any], loaded: LoadedTemplate) -> str:
+    """Return the router's error about a template, with its file and line."""
+    path = tuple(orjson.loads(error["Path"]))
+    return str(TemplateError(error["Reason"], path, *loaded.document.place(path)))
+
+
+def proposal_of(described: Members, loaded: LoadedTemplate) -> ProposedChanges:
+    """Return the plan for a response of DescribeChangeSet."""
+    warnings = [*loaded.document.warnings]
+    found = [each for each in described.get("Warnings") or () if not any(map(_repeats(each), warnings))]
+    warnings += found if "\n" in loaded.body else [each.removeprefix("line 1: ") for each in found]  # not the file's
+    if loaded.seeds is None:
+        advice = "add --seed, which for up and run takes the same file as --stack"
+        warnings.append(f"The seeds of the plugin serverless-dynamodb are not loaded; to load them, {advice}.")
+    if loaded.region not in (None, region := described["StackId"].split(":")[3]):
+        warnings.append(f"The template is meant for {loaded.region}, and this cluster is {region}.")
+    return ProposedChanges(
+        described["StackName"],
+        described["StackId"],
+        described["ChangeSetId"],
+        described["Status"] == "FAILED",
+        [_change(each["ResourceChange"], loaded) for each in described.get("Changes") or ()],
+        {each["LogicalResourceId"]: each["ResourceType"] for each in described.get("Skipped") or ()},
+        warnings,
+        printable(described.get("Loss", "")),
+        described.get("AtRisk") or [],
+        seeds=loaded.seeds or (),
+    )
+
+
+def _repeats(warning: str) -> Callable[[str], bool]:
+    """The router finds some of the loader's warnings again, without the file."""
+    return lambda other: other.endswith(warning.partition(": ")[2] or warning)
+
+
+def _change(change: Members, loaded: LoadedTemplate) -> PlannedChange:
+    actions = {"Add": "create", "Import": "adopt", "Remove": "delete", "Modify": "update"}
+    targets = [each["Target"] for each in change.get("Details") or ()]
+    return PlannedChange(
+        "replace" if change.get("Replacement") == "True" else actions[change["Action"]],
+        change["LogicalResourceId"],
+        change["ResourceType"],
+        change.get("PhysicalResourceId", ""),
+        [each.get("Name") or each["Attribute"] for each in targets],
+        change.get("PolicyAction", "").endswith("Retain"),
+        change.get("DeletesTable") == "true",
+        {"true": True, "false": False}.get(change.get("HasItems", "")),
+        change.get("DeletedRegions") or [],
+        located(change["Error"], loaded) if change.get("Error") else "",
+    )

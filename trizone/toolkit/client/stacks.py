@@ -1,0 +1,438 @@
+"""Deploys a template's files through CloudFormation's API: load, plan with a change set, apply."""
+
+from __future__ import annotations
+
+import os
+import re
+import threading
+import uuid
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import Future, wait
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from functools import cache
+from pathlib import Path
+from typing import Any, Final
+
+from trizone.dynamo.errors import ApiError, suppress_api_errors
+from trizone.dynamo.reasons import Reason
+from trizone.dynamo.strict import StrictRule
+from trizone.errors import RefusedError
+from trizone.formats.templates import kinds
+from trizone.formats.templates.earlier_names import keeps_all, kept_names, table_names
+from trizone.formats.templates.errors import TemplateError
+from trizone.formats.templates.files.loading import LoadedTemplate, LoadOptions, load
+from trizone.formats.templates.files.project import fingerprints
+from trizone.formats.templates.names import StackScope
+from trizone.stacks import DeployedStack
+from trizone.toolkit.client.query_protocol import form_of, result_in
+from trizone.toolkit.client.router_client import ADVICE, RouterClient, client_error, strict_rules_of
+from trizone.toolkit.client.stack_plans import NAME_ADVICE, Members, ProposedChanges, as_foreign, located, proposal_of
+from trizone.toolkit.terminal.text import printable
+
+REVIEW: Final = "REVIEW_IN_PROGRESS"
+MASK: Final = "****"
+POLL_S: Final = 0.25
+_SAM_BUILD: Final = "build"
+"""The default name of the stack for the output of `sam build`, in every project."""
+_SHARED: Final = "0" * 16
+"""The fingerprint of a stack to which two projects may have deployed. It is neither's, so both must confirm a loss."""
+_UNSIGNED: Final = ("MissingAuthenticationToken", "InvalidClientTokenId", "SignatureDoesNotMatch")
+_ANY_TEMPLATE: Final = '{"Resources": {"Any": {"Type": "AWS::CloudFormation::WaitConditionHandle"}}}'
+
+
+class ItemsAtRiskError(RefusedError):
+    """The request would delete items, and has changed nothing."""
+
+
+@dataclass(frozen=True)
+class StackSource:
+    """A template's path, and what the user says about it. Without a `name`, the template suggests one."""
+
+    path: Path
+    name: str | None = None
+    parameters: Mapping[str, str] = field(default_factory=dict)
+    stage: str | None = None
+    cdk_stack: str | None = None
+    adopt_tables: bool = False
+    sam_env: str | None = None
+    seed: bool = False
+
+
+class StackClient:
+    """All methods raise ClientError. `report` gets a printable line for each step of an operation."""
+
+    def __init__(self, router: RouterClient, report: Callable[[str], None] = lambda _: None) -> None:
+        self._router, self._report = router, report
+
+    def load(self, source: StackSource, *, reads_nested: bool = True) -> LoadedTemplate:
+        """Serverless's variables get the cluster's region, account and outputs, and this process's environment."""
+        place: Members = {}
+        with _sentences():
+            with suppress_api_errors("AccessDenied"):  # a user may be limited to some stacks
+                place = self._call("GetTemplateSummary", TemplateBody=_ANY_TEMPLATE)
+            account = place.get("AccountId", LoadOptions.account_id)
+            options = LoadOptions(
+                source.cdk_stack, source.stage, place.get("Region"), account, source.parameters, os.environ
+            )
+            options = replace(options, sam_env=source.sam_env, seed=source.seed, reads_nested=reads_nested)
+            options = replace(options, outputs=cache(self._outputs), endpoint=str(self._router.endpoint))
+            try:
+                loaded = load(source.path, options)
+            except TemplateError:
+                if earlier := self._earlier_reading(source, options, None):
+                    return earlier
+                raise
+            return (self._earlier_reading(source, options, loaded) if loaded.has_settings else None) or loaded
+
+    def _earlier_reading(
+        self, source: StackSource, options: LoadOptions, corrected: LoadedTemplate | None
+    ) -> LoadedTemplate | None:
+        """Return the project as earlier versions read it, with a warning, if only that keeps its stack's tables."""
+        with suppress(TemplateError, RefusedError), suppress_api_errors("AccessDenied", "ValidationError"):
+            earlier = load(source.path, replace(options, is_earlier_reading=True))
+            if corrected and _essence(corrected) == _essence(earlier):
+                return None
+            name = source.name or earlier.name
+            is_renamed = corrected is not None and (source.name or corrected.name) != name
+            if (stack := self._find(name)) is None or (corrected and is_renamed and self._find(corrected.name)):
+                return None
+            wanted = self._table_names(corrected, stack) if corrected and not is_renamed else {}
+            deployed, earlier_names = _tables(self.resources(name)), self._table_names(earlier, stack)
+            if not wanted and not is_renamed and not keeps_all(deployed, earlier_names):
+                return None  # a mistake in the settings must not rename the tables of the corrected reading
+            if kept := kept_names(deployed, earlier_names, wanted):
+                warning = (
+                    f"The stack {name} keeps its tables ({', '.join(kept)[:1_000]}), so its .env or samconfig files "
+                    "are read as in earlier versions. To read them as their own tool does, delete the stack and "
+                    "deploy it again, or give another --name."
+                )
+                document = replace(earlier.document, warnings=(warning, *earlier.document.warnings))
+                return replace(earlier, document=document)
+        return None
+
+    def _table_names(self, loaded: LoadedTemplate, stack: Members) -> dict[str, str]:
+        """Return the names that the tables would have after an update of the stack."""
+        parameters, exports = remembered_parameters(stack) | dict(loaded.parameters), cache(self.exports)
+        return table_names(loaded.document, scope_of(stack), parameters, lambda key: exports().get(key))
+
+    @contextmanager
+    def planned(self, source: StackSource) -> Iterator[ProposedChanges]:
+        """Unless it is applied inside the block, the plan leaves nothing behind."""
+        with ExitStack() as plans:
+            plan = None
+            try:
+                plan = plans.enter_context(self._planned(source, self.load(source)))
+                plan.check()
+            except RefusedError as error:
+                plan = self._parent_alone(source, error, plans) or (plan and self._with_parents_named(plan))
+                if plan is None:
+                    raise
+            yield plan
+
+    def _parent_alone(self, source: StackSource, error: RefusedError, plans: ExitStack) -> ProposedChanges | None:
+        """Return the plan without the nested stacks, which earlier versions did not read, if that can stand in."""
+        with suppress(RefusedError):
+            loaded = self.load(source, reads_nested=False)
+            if kinds.UNREAD not in loaded.body or StrictRule.NESTED_STACK_ERROR in strict_rules_of(self._router):
+                return None
+            plan = plans.enter_context(self._planned(source, loaded))
+            plan.check()
+            nested = tuple(
+                kinds.nested_prefix(name) for name, kind in plan.skipped.items() if kind in kinds.NESTED_STACKS
+            )
+            deletes = any(each.action == "delete" and each.logical_id.startswith(nested) for each in plan.changes)
+            if nested and not deletes and (plan.changes or self.resources(plan.stack_id)):
+                return replace(plan, warnings=[f"The nested stacks are left out. {error}", *plan.warnings])
+        return None
+
+    def _with_parents_named(self, plan: ProposedChanges) -> ProposedChanges:
+        """Explain the error of each table that another stack seems to have from this template, as a nested one."""
+        failed = {each.physical_id: each for each in plan.changes if each.error and each.action == "create"}
+        with suppress(RefusedError):
+            for stack in self.listed() if any(failed) else ():
+                for logical_id, table in _tables(self.resources(stack["StackId"])).items():
+                    if (change := failed.get(table)) and logical_id[1:].endswith(change.logical_id):
+                        error = (
+                            f"The table {table} is {logical_id} of the stack {stack['StackName']}. If this template is "
+                            "nested in that one, it is deployed already. To deploy it by itself, first deploy that "
+                            "stack with an empty parameter of the nested stack's name."
+                        )
+                        changes = [replace(each, error=error) if each is change else each for each in plan.changes]
+                        plan = replace(plan, changes=changes)
+        return plan
+
+    @contextmanager
+    def _planned(self, source: StackSource, loaded: LoadedTemplate) -> Iterator[ProposedChanges]:
+        """Yield the plan. One that harmlessly changes another project's stack does not make it this project's."""
+        with self._change_set(source, loaded, fingerprints(loaded.folder)) as plan:
+            if plan.takeover or not plan.is_foreign:
+                yield plan
+                return
+        with self._change_set(source, loaded, [_SHARED]) as plan:
+            yield plan
+
+    @contextmanager
+    def _change_set(self, source: StackSource, loaded: LoadedTemplate, project: list[str]) -> Iterator[ProposedChanges]:
+        name = source.name or loaded.name
+        with _sentences(loaded):
+            before = self._deployable(name)
+            is_new = before is None or before["StackStatus"] == REVIEW
+            parameters = [{"ParameterKey": key, "ParameterValue": value} for key, value in loaded.parameters.items()]
+            made = self._call(
+                "CreateChangeSet",
+                StackName=name,
+                ChangeSetName="-".join(("trizone", str(uuid.uuid4()), *project)),  # the stack remembers it
+                ChangeSetType="CREATE" if is_new else "UPDATE",
+                TemplateBody=loaded.body,
+                Parameters=parameters,
+                Tags=[{"Key": key, "Value": value} for key, value in loaded.tags.items()],
+                KeepParameters=True,
+                ImportExistingResources=source.adopt_tables,
+            )
+        try:
+            with _sentences():
+                described = self._call("DescribeChangeSet", ChangeSetName=made["Id"])
+            proposal = proposal_of(described, loaded)
+            if before is not None and not source.name and self._is_of_another_project(before, proposal, project):
+                proposal = as_foreign(proposal, is_irreversible=bool(described.get("StatusReason")))
+            yield proposal
+        finally:
+            with suppress(ApiError):
+                self._discard(made["StackId"], made["Id"], made_stack=before is None)
+
+    def apply(self, plan: ProposedChanges, *, delete_items: bool, is_confirmed: bool = False) -> DeployedStack:
+        """`is_confirmed` covers the plan's loss and takeover. The router still spares a table that it called empty."""
+        plan.check()
+        if plan.takeover and not is_confirmed:
+            raise RefusedError(f"{plan.takeover} Nothing was changed. {NAME_ADVICE}")
+        if plan.loss and not (delete_items or is_confirmed):
+            raise ItemsAtRiskError(plan.loss)
+        with _sentences():
+            if plan.is_empty:
+                stack = self._settled(plan.stack_id)
+            else:
+                options = {"KeepItems": not delete_items, "ConfirmedLosses": plan.at_risk, "RetainExceptOnCreate": True}
+                stack = self._run("ExecuteChangeSet", plan.stack_id, ChangeSetName=plan.id, **options)
+                _check_status(stack, "CREATE_COMPLETE", "UPDATE_COMPLETE")
+            left = [] if plan.is_empty or not stack.get("StackStatusReason") else [stack["StackStatusReason"]]
+            tables = _tables(self.resources(plan.stack_id))
+        outputs = {each["OutputKey"]: each["OutputValue"] for each in stack.get("Outputs") or ()}
+        left += [
+            f"The {kind} {key} is masked, because it has the value of a NoEcho parameter."
+            for kind, values in (("name of the table", tables), ("output", outputs))
+            for key, value in values.items()
+            if MASK in value
+        ]
+        return DeployedStack(plan.name, tables, outputs, plan.skipped, [*plan.warnings, *left], not plan.is_empty)
+
+    def delete(self, name: str, *, delete_items: bool, confirm: Callable[[str], None]) -> bool:
+        """False if there is no such stack. `confirm` gets a sentence on the loss of items, and raises to prevent it."""
+        with _sentences():
+            if (stack := self._settled_or_none(name)) is None:
+                return False
+            stack_id, tables = stack["StackId"], _tables(self.resources(stack["StackId"]))
+            try:
+                ended = self._run("DeleteStack", stack_id, KeepItems=not delete_items)
+            except ApiError as error:
+                if error.type != "TableHasItems":
+                    raise
+                confirm(printable(error.message))
+                confirmed = error.details[0]["AtRisk"] if error.details else []
+                if self._find(stack_id) != stack or _tables(self.resources(stack_id)) != tables:
+                    raise RefusedError("The stack has changed meanwhile, so it was not deleted.") from None
+                ended = self._run("DeleteStack", stack_id, KeepItems=True, ConfirmedLosses=confirmed)
+            _check_status(ended, "DELETE_COMPLETE")
+            return True
+
+    def find(self, name: str) -> Members | None:
+        """The stack's description."""
+        with _sentences():
+            return self._find(name)
+
+    def listed(self) -> list[Members]:
+        """The descriptions of all stacks."""
+        with _sentences():
+            return list(self._paged("DescribeStacks", "Stacks"))
+
+    def resources(self, stack: str) -> dict[str, Members]:
+        """By logical id."""
+        with _sentences():
+            found = self._call("DescribeStackResources", StackName=stack).get("StackResources") or ()
+        return {each["LogicalResourceId"]: each for each in found}
+
+    def exports(self) -> dict[str, str]:
+        """The values of all stacks' exports, by name."""
+        with _sentences():
+            return {each["Name"]: each["Value"] for each in self._paged("ListExports", "Exports")}
+
+    def _outputs(self, name: str) -> dict[str, str] | None:
+        """Return a stack's outputs without the masked ones, or None if it is missing or may not be read."""
+        stack = None
+        with suppress_api_errors("AccessDenied", "ValidationError"):
+            stack = self._find(name)
+        if stack is None:
+            return None
+        outputs = stack.get("Outputs") or ()
+        return {each["OutputKey"]: each["OutputValue"] for each in outputs if MASK not in each["OutputValue"]}
+
+    def _is_of_another_project(self, stack: Members, plan: ProposedChanges, project: list[str]) -> bool:
+        """Judge by where the stack was last deployed from. A checkout may move, so then by how much of it stays."""
+        lost = {each.logical_id for each in plan.changes if each.action in ("delete", "replace")}
+        if (is_elsewhere := is_from_elsewhere(stack, project)) is False:
+            return False
+        is_place_known = is_elsewhere is not None
+        if plan.name == _SAM_BUILD and is_place_known:  # projects from one starter have the same logical ids
+            return not plan.is_empty
+        if not lost:
+            return False
+        resources = self.resources(stack["StackId"])
+        before = {*resources, *(each["LogicalResourceId"] for each in stack.get("Skipped") or ())}
+        removed = {each.logical_id for each in plan.changes if each.action == "delete"}
+        gone = removed | (before - resources.keys() - plan.skipped.keys() - {each.logical_id for each in plan.changes})
+        if not is_place_known:
+            return 2 * len(gone) > len(before) if plan.name == _SAM_BUILD else gone >= before
+        return lost >= (_tables(resources) or resources).keys() or 2 * len(gone) > len(before)
+
+    def _deployable(self, name: str) -> Members | None:
+        """A creation that was rolled back leaves an empty stack, which can only be deleted."""
+        stack = self._settled_or_none(name)
+        if stack is not None and stack["StackStatus"] == "ROLLBACK_FAILED":
+            raise RefusedError(f"The stack {name} could be neither created nor rolled back; delete it first.")
+        if stack is not None and stack["StackStatus"] == "ROLLBACK_COMPLETE":
+            self._call("DeleteStack", StackName=stack["StackId"], KeepItems=True)
+            return self._settled_or_none(name)
+        return stack
+
+    def _discard(self, stack_id: str, change_set: str, *, made_stack: bool) -> None:
+        stack = self._find(stack_id)
+        if stack is None or stack.get("ChangeSetId") == change_set:
+            return
+        self._call("DeleteChangeSet", ChangeSetName=change_set)
+        is_unused = made_stack and not self._call("ListChangeSets", StackName=stack_id).get("Summaries")
+        if is_unused and (self._find(stack_id) or {}).get("StackStatus") == REVIEW:
+            self._call("DeleteStack", StackName=stack_id, KeepItems=True)
+
+    def _run(self, action: str, stack_id: str, **members: Any) -> Members:
+        """The stack after an operation. A router holds back its answer, so the events are read meanwhile."""
+        token, seen, answer = str(uuid.uuid4()), set[str](), Future[object]()
+
+        def send() -> None:
+            try:
+                answer.set_result(self._call(action, StackName=stack_id, ClientRequestToken=token, **members))
+            except Exception as error:
+                answer.set_exception(error)
+
+        threading.Thread(target=send, daemon=True).start()
+        while not wait([answer], POLL_S).done:
+            self._report_events(stack_id, token, seen)
+        answer.result()
+        stack = self._settled(stack_id, lambda: self._report_events(stack_id, token, seen))
+        self._report_events(stack_id, token, seen)
+        return stack
+
+    def _report_events(self, stack_id: str, token: str, seen: set[str]) -> None:
+        new = []
+        with suppress(ApiError):  # the result does not depend on them
+            for event in self._paged("DescribeStackEvents", "StackEvents", StackName=stack_id):
+                if event["EventId"] in seen or event.get("ClientRequestToken") != token:
+                    break
+                new.append(event)
+        for event in reversed(new):
+            seen.add(event["EventId"])
+            status, reason = event["ResourceStatus"], event.get("ResourceStatusReason")
+            if event["PhysicalResourceId"] != stack_id or "ROLLBACK" in status:
+                line = f"  {event['LogicalResourceId']}: {status.lower().replace('_', ' ')}"
+                self._report(printable(f"{line}: {reason}" if reason and status.endswith("FAILED") else line))
+
+    def _settled_or_none(self, name: str) -> Members | None:
+        stack = self._find(name)
+        if stack is not None and _is_busy(stack):
+            self._report(f"Waiting for an earlier operation on the stack {stack['StackName']}.")
+            stack = self._settled(stack["StackId"])
+        return None if stack is None or stack["StackStatus"] == "DELETE_COMPLETE" else stack
+
+    def _settled(self, stack_id: str, waiting: Callable[[], None] = lambda: None) -> Members:
+        """The operation of a router that has stopped ends with its lease."""
+        while (stack := self._find(stack_id)) is not None and _is_busy(stack):
+            waiting()
+            self._router.pause(POLL_S)
+        return stack or {"StackName": stack_id.split("/")[1], "StackStatus": "DELETE_COMPLETE"}
+
+    def _find(self, name: str) -> Members | None:
+        try:
+            return dict(self._call("DescribeStacks", StackName=name)["Stacks"][0])
+        except ApiError as error:
+            if error.reason is Reason.NO_SUCH_STACK:
+                return None
+            raise
+
+    def _paged(self, action: str, member: str, **members: Any) -> Iterator[Members]:
+        while True:
+            page = self._call(action, **members)
+            yield from page.get(member) or ()
+            if not (token := page.get("NextToken")):
+                return
+            members["NextToken"] = token
+
+    def _call(self, action: str, **members: Any) -> Members:
+        return result_in(action, self._router.send_form("cloudformation", form_of(action, members)))
+
+
+def scope_of(stack: Members) -> StackScope:
+    """Return where a described stack is deployed."""
+    region, account_id = stack["StackId"].split(":")[3:5]
+    return StackScope(stack["StackName"], region, account_id, stack["StackId"])
+
+
+def remembered_parameters(stack: Members) -> dict[str, str]:
+    """Return a described stack's parameters, without the masked ones."""
+    values = {each["ParameterKey"]: each["ParameterValue"] for each in stack.get("Parameters") or ()}
+    return {key: value for key, value in values.items() if value != MASK}
+
+
+def _essence(loaded: LoadedTemplate) -> tuple[object, ...]:
+    return loaded.name, loaded.body, loaded.parameters
+
+
+def is_from_elsewhere(stack: Members, project: list[str]) -> bool | None:
+    """Return whether a stack was last deployed from a place with other fingerprints, or None if that is not known."""
+    change_set = stack.get("ChangeSetId", "")
+    if not re.search("/trizone-.{36}-[0-9a-f]{16}", change_set):  # as from older versions and other tools
+        return None
+    return not any(each in change_set for each in project if each != _SHARED)
+
+
+def _tables(resources: Mapping[str, Members]) -> dict[str, str]:
+    return {
+        name: each["PhysicalResourceId"]
+        for name, each in resources.items()
+        if each["ResourceType"] in (kinds.TABLE, kinds.GLOBAL_TABLE)
+    }
+
+
+def _is_busy(stack: Members) -> bool:
+    return bool(stack["StackStatus"].endswith("_IN_PROGRESS") and stack["StackStatus"] != REVIEW)
+
+
+def _check_status(stack: Members, *wanted: str) -> None:
+    if (status := stack["StackStatus"]) not in wanted:
+        reason = stack.get("StackStatusReason", "")
+        raise RefusedError(printable(f"The stack {stack['StackName']} is in the state {status}. {reason}".strip()))
+
+
+@contextmanager
+def _sentences(loaded: LoadedTemplate | None = None) -> Iterator[None]:
+    """Turns errors into ClientErrors, with their place in `loaded`."""
+    try:
+        yield
+    except TemplateError as error:
+        raise RefusedError(printable(str(loaded.document.locate(error) if loaded else error))) from None
+    except ApiError as error:
+        if loaded is not None and error.details and "Path" in error.details[0]:
+            raise RefusedError(printable(located(error.details[0], loaded))) from None
+        if error.type == "TableHasItems":
+            raise ItemsAtRiskError(printable(error.message)) from None
+        if error.type in ("UnknownOperationException", "HttpError"):
+            raise RefusedError("The server is too old for stacks, or is not a Trizone router.") from None
+        raise client_error(error, f" {ADVICE}" if error.type in _UNSIGNED else "") from None

@@ -1,0 +1,437 @@
+"""Turns a survey of a cluster into the state of its processes, tables and partitions. No I/O."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from trizone.cluster.catalog.convert import partition_from_wire, record_from_wire
+from trizone.cluster.catalog.jobs import JOBS, Job
+from trizone.cluster.catalog.records import merge_records
+from trizone.cluster.catalog.splits import DELETED_MARK, INTERNAL_NAME
+from trizone.cluster.clients.survey import Survey
+from trizone.cluster.encryption.key_states import INACCESSIBLE
+from trizone.cluster.replica_problems import REMEDIES, ReplicaProblem
+from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
+from trizone.dynamo.access.condition_keys import unevaluable_denies
+from trizone.dynamo.keys import AFTER_ALL_KEYS
+from trizone.dynamo.table import decode_table
+from trizone.toolkit.client.clock_status import ClockProblem, clock_problems
+from trizone.toolkit.client.sickness_status import BrokenLink, ImpairedNode, broken_links, impaired_nodes, slow_nodes
+from trizone.toolkit.local.data_directory import ProcessRecord
+
+REPLICAS = 3
+"""The replication factor."""
+
+
+@dataclass(frozen=True)
+class ReplicaStatus:
+    """One replica; `role` is "unknown" and the positions None while its node does not answer."""
+
+    node: str
+    zone: str
+    role: str
+    position: int | None
+    applied: int | None
+
+
+@dataclass(frozen=True)
+class PartitionStatus:
+    """One partition. `range` is its first and last hash in hexadecimal; `leader` the node's name, if one leads.
+
+    `state` is ok, rebuilding (its membership is changing) or degraded (a full replica does not respond or work, there
+    are too few replicas, or two share a zone).
+
+    `keys` are its row keys in hexadecimal: the lowest, and the first above it, or None at the table's end. The units
+    are per second, and None while auto-admin has no leader. `unsplittable` says why a hot partition does not split.
+    """
+
+    table: str
+    partition: int
+    range: tuple[str, str]
+    epoch: int
+    leader: str | None
+    replicas: tuple[ReplicaStatus, ...]
+    state: str = "ok"
+    keys: tuple[str, str | None] = ("", None)
+    items: int | None = None
+    size_bytes: int | None = None
+    read_units: float | None = None
+    write_units: float | None = None
+    parent: int | None = None
+    children: tuple[int, ...] = ()
+    splitting: bool = False
+    unsplittable: str = ""
+
+    @property
+    def base_table(self) -> str:
+        """`table` without the name of an index."""
+        return self.table.partition("/")[0]
+
+
+@dataclass(frozen=True)
+class TableStatus:
+    """One table. `key` has the types of its key attributes. The counts are None while a partition does not report."""
+
+    name: str
+    status: str
+    key: dict[str, str]
+    items: int | None
+    size_bytes: int | None
+    indexes: tuple[str, ...]
+    encryption: str = "off"
+    """off, on, locked, or encrypting while a storage node holds plain data."""
+
+
+@dataclass(frozen=True)
+class EncryptionStatus:
+    """`plain_nodes` hold unencrypted data, and `silent_nodes` may. `locked` has the reason by table."""
+
+    plain_nodes: tuple[str, ...]
+    silent_nodes: tuple[str, ...]
+    locked: dict[str, str]
+    problem: str
+    """Why the key service cannot be used."""
+    plain_in_archive: tuple[str, ...] = ()
+    """The tables whose recovery window, backups or retired objects may be unencrypted."""
+
+
+@dataclass(frozen=True)
+class AutoAdminStatus:
+    """One member of auto-admin. `role`: leader, follower or candidate; learner while it does not vote, waiting while it
+    has not found the others, unknown while it does not answer."""
+
+    name: str
+    role: str
+    epoch: int | None
+    position: int | None
+    applied: int | None
+
+
+@dataclass(frozen=True)
+class ArchiveStatus:
+    """The cluster's part of the archive. `tables` counts those whose changes it follows."""
+
+    location: str
+    size_bytes: int
+    tables: int
+    lag_seconds: float
+    problems: tuple[str, ...]
+    history: str = ""
+    """The name of its folder in `clusters/`."""
+    forked_from: str = ""
+
+
+@dataclass(frozen=True)
+class NodeProblem:
+    """A process that has stopped, or some of a node's replicas that do not work for the same reason."""
+
+    node: str
+    state: str
+    partitions: tuple[int, ...]
+    detail: str
+    remedy: str
+
+
+@dataclass(frozen=True)
+class Status:
+    """What `trizone status` prints."""
+
+    endpoint: str
+    processes: tuple[ProcessRecord, ...]
+    partitions: tuple[PartitionStatus, ...]
+    auto_admins: tuple[AutoAdminStatus, ...] = ()
+    region: str = ""
+    has_catalog: bool = True
+    tables: tuple[TableStatus, ...] = ()
+    silent: frozenset[str] = frozenset()
+    """Addresses of the auto-admins and storage nodes that did not answer."""
+    survivors: Mapping[int, tuple[str, ...]] = field(default_factory=dict)
+    """For each partition that has lost its majority, the nodes that answer and hold its items."""
+    sealed_partitions: tuple[PartitionStatus, ...] = ()
+    jobs: Mapping[str, Job] = field(default_factory=dict)
+    archive: ArchiveStatus | None = None
+    """None while it is unused, or auto-admin has no leader."""
+    encryption: EncryptionStatus | None = None
+    """None while it is unused."""
+    own_addresses: tuple[str, ...] = ()
+    """Each router's `own_listen`. Routers of one machine may share the address in `processes`."""
+    problems: tuple[NodeProblem, ...] = ()
+    unevaluable_denies: tuple[str, ...] = ()
+    """A sentence for each stored policy with a Deny that Trizone cannot evaluate."""
+    unmatched_denies: tuple[str, ...] = ()
+    """A sentence for each stored policy with a Deny whose action, resource or principal never matches."""
+    events: tuple[tuple[float, str], ...] = ()
+    """The Unix time and the text of the latest failures and elections."""
+    clocks: tuple[ClockProblem, ...] = ()
+    impaired: tuple[ImpairedNode, ...] = ()
+    broken_links: tuple[BrokenLink, ...] = ()
+    slow_nodes: Mapping[str, str] = field(default_factory=dict)
+    """The measurement of each node that is slow without being impaired for it."""
+
+
+def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
+    """`launched` are the processes of `trizone up`; without them the survey says which there are."""
+    catalog = common_pb2.CatalogUpdate.FromString(survey.catalog)
+    reports = {report.node.node: report for report in map(node_pb2.Report.FromString, survey.reports)}
+    members = {address: admin_pb2.StatusReply.FromString(reply or b"") for address, reply in survey.members.items()}
+    processes = tuple(launched or _processes(survey.region, catalog, reports, members))
+    admins = [process for process in processes if process.role == "autoadmin"]
+    names = {report.node.name for report in reports.values()}
+    silent = [each for each in processes if each.role == "storagenode" and each.name not in names]
+    silent += [each for each in admins if survey.members[each.address] is None]
+    replicas = {replica.replica: replica for report in reports.values() for replica in report.replicas}
+    plain = tuple(sorted(report.node.name for report in reports.values() if not report.encrypted))
+    absent = tuple(each.name for each in silent if each.role == "storagenode")
+    denies = unevaluable_denies((), (decode_table(record.definition) for record in catalog.tables))
+    return Status(
+        endpoint=endpoint,
+        processes=processes,
+        partitions=_with_loads(partitions(catalog, reports.values()), members.values()),
+        sealed_partitions=partitions(catalog, reports.values(), common_pb2.PartitionRecord.SEALED),
+        auto_admins=tuple(_auto_admin(process.name, members[process.address].member) for process in admins),
+        region=survey.region,
+        has_catalog=bool(catalog.nodes),
+        tables=tuple(_tables(catalog, replicas, has_plain_data=bool(plain))),
+        encryption=_encryption(catalog, plain, absent, members.values()),
+        silent=frozenset(process.address for process in silent),
+        survivors=dict(_survivors(catalog, replicas)),
+        archive=next(_archives(members.values()), None),
+        own_addresses=tuple(each.address for each in _routers(members.values())),
+        jobs=JOBS.all(merge_records({}, map(record_from_wire, catalog.records))),
+        problems=tuple(_problems(reports.values(), members.values(), silent)),
+        unevaluable_denies=(*survey.unevaluable_denies, *denies),
+        unmatched_denies=tuple(sorted(set(survey.unmatched_denies))),
+        events=tuple((each.time, each.text) for member in members.values() for each in member.events),
+        clocks=clock_problems(reports.values()),
+        impaired=impaired_nodes(reports.values()),
+        broken_links=broken_links(
+            reports.values(), {node.node: node.name for node in catalog.nodes}, _routers(members.values())
+        ),
+        slow_nodes=slow_nodes(reports.values()),
+    )
+
+
+def _problems(
+    reports: Iterable[node_pb2.Report], members: Iterable[admin_pb2.StatusReply], silent: Sequence[ProcessRecord]
+) -> Iterator[NodeProblem]:
+    failures = {name: failure for member in members for name, failure in member.node_failures.items()}
+    for each in silent:
+        if failure := failures.get(each.name if each.role == "storagenode" else each.address):
+            yield NodeProblem(each.name, "stopped", (), "", failure)
+    for report in sorted(reports, key=lambda report: report.node.name):
+        by_problem = defaultdict(list)
+        for replica in report.replicas:
+            if replica.trouble:
+                by_problem[replica.trouble, replica.trouble_detail].append(replica)
+        for (problem, detail), replicas in by_problem.items():
+            ids = tuple(sorted(replica.partition for replica in replicas))
+            shown = detail or (_replay_progress(replicas) if problem == ReplicaProblem.REPLAYING else "")
+            yield NodeProblem(report.node.name, problem, ids, shown, REMEDIES.get(problem, ""))
+
+
+def _replay_progress(replicas: Iterable[node_pb2.ReplicaReport]) -> str:
+    left = sum(max(replica.position - replica.applied, 0) for replica in replicas)
+    return f"{left:,} log {'entry' if left == 1 else 'entries'} left to apply"
+
+
+def health_of(partition: PartitionStatus, status: Status) -> str:
+    """The partition's state, unless it has no majority or no leader."""
+    if partition.partition in status.survivors:
+        return "no majority"
+    return partition.state if partition.leader else "no leader"
+
+
+def _with_loads(
+    found: tuple[PartitionStatus, ...], members: Iterable[admin_pb2.StatusReply]
+) -> tuple[PartitionStatus, ...]:
+    leader = next((reply for reply in members if reply.member.serving), None)
+    if leader is None:
+        return found
+    loads = defaultdict(admin_pb2.PartitionLoad, {load.partition: load for load in leader.loads})
+    pairs = ((partition, loads[partition.partition]) for partition in found)
+    return tuple(
+        replace(each, read_units=round(load.read, 1), write_units=round(load.write, 1), unsplittable=load.unsplittable)
+        for each, load in pairs
+    )
+
+
+def _archives(members: Iterable[admin_pb2.StatusReply]) -> Iterator[ArchiveStatus]:
+    for each in (member.archive for member in members):
+        if each.size or each.tables or each.problems:
+            lag, problems = round(each.lag_seconds, 1), tuple(each.problems)
+            yield ArchiveStatus(each.location, each.size, each.tables, lag, problems, each.history, each.forked_from)
+
+
+def _encryption(
+    catalog: common_pb2.CatalogUpdate,
+    plain: tuple[str, ...],
+    silent: tuple[str, ...],
+    members: Iterable[admin_pb2.StatusReply],
+) -> EncryptionStatus | None:
+    tables = [decode_table(record.definition) for record in catalog.tables]
+    leader = next((member for member in members if member.member.serving), admin_pb2.StatusReply())
+    problem = leader.key_problem
+    if not problem and not any(table.encryption for table in tables):
+        return None
+    locked = {
+        name: table.key_refusal.message
+        for table in tables
+        if table.key_refusal and (name := table.name or (table.internal and f"{INTERNAL_NAME} {table.internal}"))
+    }
+    return EncryptionStatus(plain, silent, locked, problem, tuple(leader.archive.plain_tables))
+
+
+def _processes(
+    region: str,
+    catalog: common_pb2.CatalogUpdate,
+    reports: Mapping[int, node_pb2.Report],
+    members: Mapping[str, admin_pb2.StatusReply],
+) -> Iterator[ProcessRecord]:
+    """Auto-admins have no names of their own. Routers are known only while they watch auto-admin's leader."""
+    for address, reply in members.items():
+        yield ProcessRecord(address, "autoadmin", region, None, reply.pid or None, address, "")
+    for node in sorted(catalog.nodes, key=lambda node: (node.zone, node.name)):
+        if not node.removed:
+            pid = reports[node.node].pid if node.node in reports else None
+            yield ProcessRecord(node.name, "storagenode", region, node.zone, pid, node.address, node.metrics)
+    for router in _routers(members.values()):
+        address = router.advertised or router.address
+        yield ProcessRecord(router.name, "router", region, None, router.pid, address, router.metrics)
+
+
+def _routers(members: Iterable[admin_pb2.StatusReply]) -> list[common_pb2.RouterRecord]:
+    return sorted((each for reply in members for each in reply.routers), key=lambda each: each.name)
+
+
+def _auto_admin(name: str, member: admin_pb2.MemberRecord) -> AutoAdminStatus:
+    if not member.role:
+        return AutoAdminStatus(name, "unknown", None, None, None)
+    return AutoAdminStatus(name, member.role, member.epoch, member.position, member.applied)
+
+
+def _active(catalog: common_pb2.CatalogUpdate) -> list[common_pb2.PartitionRecord]:
+    return [record for record in catalog.partitions if record.state == common_pb2.PartitionRecord.ACTIVE]
+
+
+def _has_items(replica: node_pb2.ReplicaReport) -> bool:
+    return not replica.log_only and not replica.lacks_state
+
+
+def _tables(
+    catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.ReplicaReport], *, has_plain_data: bool
+) -> Iterator[TableStatus]:
+    """Users' tables by name, counted at the replica of each partition that has applied most."""
+    newest = defaultdict(list)
+    for partition in _active(catalog):
+        answering = (replicas[place.replica] for place in partition.replicas if place.replica in replicas)
+        newest[partition.table].append(max(filter(_has_items, answering), key=lambda each: each.applied, default=None))
+    for record in sorted((record for record in catalog.tables if record.name), key=lambda record: record.name):
+        table = decode_table(record.definition)
+        counts = [replica for replica in newest[record.table] if replica is not None]
+        complete = len(counts) == len(newest[record.table])
+        encrypted = "locked" if table.key_refusal else "encrypting" if has_plain_data else "on"
+        yield TableStatus(
+            name=record.name,
+            status=INACCESSIBLE if table.key_refusal and table.status == "ACTIVE" else table.status,
+            key={name: table.attribute_types[name] for name in table.keys.attributes},
+            items=sum(replica.items for replica in counts) if complete else None,
+            size_bytes=sum(replica.size for replica in counts) if complete else None,
+            indexes=tuple(index.name for index in table.indexes),
+            encryption=encrypted if table.encryption else "off",
+        )
+
+
+def _survivors(
+    catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.ReplicaReport]
+) -> Iterator[tuple[int, tuple[str, ...]]]:
+    """The replicas' own membership says who votes: the catalog also lists replicas that have not joined yet."""
+    names = {node.node: node.name for node in catalog.nodes}
+    for record in (each for each in catalog.partitions if each.state != common_pb2.PartitionRecord.DROPPED):
+        answering = {place.node: replicas[place.replica] for place in record.replicas if place.replica in replicas}
+        newest = max(answering.values(), key=lambda each: each.membership_version, default=node_pb2.ReplicaReport())
+        groups = (newest.voters or [place.replica for place in record.replicas], newest.old_voters)
+        if any(2 * sum(voter in replicas for voter in voters) <= len(voters) for voters in groups if voters):
+            holders = (names.get(node, str(node)) for node, replica in answering.items() if _has_items(replica))
+            yield record.partition, tuple(holders)
+
+
+def partitions(
+    catalog: common_pb2.CatalogUpdate,
+    reports: Collection[node_pb2.Report],
+    state: int = common_pb2.PartitionRecord.ACTIVE,
+) -> tuple[PartitionStatus, ...]:
+    """Partitions by table and range: places from the catalog, roles and positions from the nodes' own reports."""
+    reported = {report.node.node: {replica.replica: replica for replica in report.replicas} for report in reports}
+    hung = {report.node.node for report in reports if report.impairment.hung_s}
+    names = {record.table: record.name for record in catalog.tables}
+    tables = {record.table: _shown_name(record, names) for record in catalog.tables}
+    nodes = {record.node: record for record in catalog.nodes}
+    found = [
+        _partition(record, tables.get(record.table, ""), nodes, reported, hung)
+        for record in catalog.partitions
+        if record.state == state
+    ]
+    # Internal tables have no name. They come last, because scripts take the first partition for one of their own.
+    return tuple(sorted(found, key=lambda each: (not each.table, each.table, each.keys[0], each.partition)))
+
+
+def _shown_name(record: common_pb2.TableRecord, names: Mapping[int, str]) -> str:
+    """A table's name; of the table that holds a global index's rows, the base table's and the index's."""
+    if record.name:
+        return record.name
+    table = decode_table(record.definition)
+    if table.deleted_name:
+        return table.deleted_name + DELETED_MARK
+    base = names.get(table.index_of)
+    return f"{base}/{table.index_name}" if base else ""
+
+
+def _partition(
+    record: common_pb2.PartitionRecord, table: str, nodes: dict[int, Any], reported: dict[int, Any], hung: set[int]
+) -> PartitionStatus:
+    leader, epoch, replicas = None, 0, []
+    for place in record.replicas:
+        name = nodes[place.node].name if place.node in nodes else str(place.node)
+        replica = reported.get(place.node, {}).get(place.replica)
+        if replica is None:
+            replicas.append(ReplicaStatus(name, place.zone, "unknown", None, None))
+            continue
+        role = "log" if place.log_only else replica.role
+        replicas.append(ReplicaStatus(name, place.zone, role, replica.position, replica.applied))
+        if replica.epoch > epoch:  # a leader of an older epoch does not know yet that it was deposed
+            leader, epoch = None, replica.epoch
+        if replica.epoch == epoch and replica.role == "leader":
+            leader = name
+    partition = partition_from_wire(record)
+    answering = filter(None, (reported.get(place.node, {}).get(place.replica) for place in record.replicas))
+    newest = max(filter(_has_items, answering), key=lambda each: each.applied, default=None)
+    counts = None if partition.children else newest
+    return PartitionStatus(
+        table,
+        record.partition,
+        (record.low.hex(), record.high.hex()),
+        epoch,
+        leader,
+        tuple(replicas),
+        _state(record, reported, hung),
+        keys=(partition.low.hex(), None if partition.high == AFTER_ALL_KEYS else partition.high.hex()),
+        items=counts.items if counts else None,
+        size_bytes=counts.size if counts else None,
+        parent=partition.parent or None,
+        children=partition.children,
+        splitting=partition.split is not None,
+    )
+
+
+def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any], hung: set[int]) -> str:
+    wanted = [place for place in record.replicas if place.replica not in record.leaving]
+    replicas = (None if place.log_only else reported.get(place.node, {}).get(place.replica) for place in wanted)
+    whole = all(replica is not None and not replica.trouble for replica in replicas)
+    whole = whole and hung.isdisjoint(place.node for place in wanted)
+    stands_in = record.leaving and any(place.log_only for place in wanted)  # nothing is being copied
+    if record.change and not stands_in:
+        return "rebuilding"
+    return "ok" if whole and len({place.zone for place in wanted}) == max(len(wanted), REPLICAS) else "degraded"

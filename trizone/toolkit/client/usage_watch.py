@@ -1,0 +1,86 @@
+"""Polls routers for what their requests read and write, and passes that on to `trizone design advise`."""
+
+from __future__ import annotations
+
+import atexit
+import socket
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from trizone.cluster.monitoring.request_feed import FeedCursors
+from trizone.cluster.monitoring.usage_feed import PATH, UsagePage
+from trizone.errors import ClientError, RefusedError
+from trizone.toolkit.client.router_client import RouterClient
+
+POLL_S: Final = 0.2
+SEND_S: Final = 30.0
+SEARCH_POLLS: Final = 8
+"""In a row, for each router that is known: one address may lead to several."""
+
+
+class UsageWatcher:
+    """Follows the routers behind one endpoint. The constructor starts their recording, or raises ClientError."""
+
+    def __init__(self, router: RouterClient, *, is_shared: bool = True) -> None:
+        self._router, self._is_shared = router, is_shared
+        self._cursors = FeedCursors()
+        self.first = self._fetch()
+        """It has no requests, and tells the router's time."""
+        for _ in self._search():
+            self._fetch()
+
+    def pages(self, *, is_last: bool = False) -> Iterator[UsagePage]:
+        """The requests since the last call. A page has a `gap` if its router is new or does not answer."""
+        for _ in range(1 + (len(list(self._search())) if is_last else 0)):
+            known = set(self._cursors.by_feed)
+            try:
+                page = self._fetch()
+            except ClientError:
+                if is_last:  # otherwise the next page tells what is lost
+                    yield replace(self.first, gap=True)
+                return
+            yield page if page.feed in known else replace(page, gap=True)
+
+    def _search(self) -> Iterator[None]:
+        polls = 0
+        while self._is_shared and (polls := polls + 1) < SEARCH_POLLS * len(self._cursors.by_feed):
+            yield None
+
+    def _fetch(self) -> UsagePage:
+        page = self._router.ask(UsagePage, "GET", f"{PATH}{self._cursors}")
+        if page.usage is None:
+            raise RefusedError(f"The router at {self._router.endpoint} is too old for design advise; upgrade it.")
+        self._cursors.advance(page)
+        return page
+
+
+@contextmanager
+def forwarding(routers: Sequence[RouterClient], address: str) -> Iterator[None]:
+    """Send the routers' pages to a Unix socket, one a line, until the block or the process ends. It never raises."""
+    stop = threading.Event()
+
+    def forward(watchers: list[UsageWatcher]) -> None:
+        is_last = False
+        with suppress(OSError):
+            while not is_last:
+                is_last = stop.wait(POLL_S)
+                for page in (each for watcher in watchers for each in watcher.pages(is_last=is_last)):
+                    if page.usage or page.skipped or page.gap:
+                        connection.sendall(msgspec.json.encode(page) + b"\n")
+
+    with ExitStack() as stack:
+        with suppress(OSError, ClientError):
+            connection = stack.enter_context(socket.socket(socket.AF_UNIX))
+            connection.settimeout(SEND_S)
+            connection.connect(address)
+            watchers = [UsageWatcher(router, is_shared=False) for router in routers]
+            (thread := threading.Thread(target=forward, args=(watchers,), name="trizone-advise", daemon=True)).start()
+            stack.callback(thread.join)
+            stack.callback(stop.set)
+            stack.callback(atexit.unregister, atexit.register(stack.close))
+        yield

@@ -1,0 +1,65 @@
+"""How long-running work reports its progress, and how a terminal shows that.
+
+An engine, such as an import or a restore, takes a `ProgressCallback` and prints nothing. The command line passes
+`print_progress`; the console and `Cluster` pass their own.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from typing import Final, Literal, NamedTuple, TypeAlias
+
+from trizone.toolkit.terminal.text import printable, progress_bar
+
+
+class ProgressEvent(NamedTuple):
+    """A "status" replaces the previous status. A "step" reports finished work, and a "warning" needs attention."""
+
+    kind: Literal["status", "step", "warning"]
+    text: str
+    fraction: float | None = None
+    """For a status: how much of the work is done, from 0 to 1, if that is known."""
+
+
+ProgressCallback: TypeAlias = Callable[[ProgressEvent], None]
+NO_STATUS: Final = ProgressEvent("status", "")
+"""Removes the status. An engine sends it when its work ends, for whatever reason."""
+
+
+def print_progress(event: ProgressEvent) -> None:
+    """Print a step on standard output, a warning on standard error, and a status only on a terminal's last line."""
+    if event.kind == "status":
+        bar = "" if event.fraction is None else f"{progress_bar(min(1.0, event.fraction))} "
+        replace_line(bar + printable(event.text))
+    elif event.kind == "warning":
+        warn(event.text)
+    else:
+        clear_progress()
+        print(printable(event.text), flush=True)
+
+
+def print_progress_to_stderr(event: ProgressEvent) -> None:
+    """Do as `print_progress`, but leave standard output to the program that the work is a part of."""
+    print_progress(event._replace(kind="warning") if event.kind == "step" else event)
+
+
+def ignore_progress(_event: ProgressEvent) -> None:
+    """Show nothing."""
+
+
+def clear_progress() -> None:
+    """Remove the status from a terminal."""
+    replace_line("")
+
+
+def warn(text: str) -> None:
+    """Print a line on standard error. It is shortened and escaped, because it may quote a file."""
+    clear_progress()
+    print(printable(text[:2_000]), file=sys.stderr)
+
+
+def replace_line(text: str) -> None:
+    """Show the text in place of a terminal's last line."""
+    if sys.stderr.isatty():
+        print(f"\r\x1b[K{text}", end="", file=sys.stderr, flush=True)
