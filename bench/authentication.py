@@ -15,10 +15,10 @@ import orjson
 from tests.support.operations import OPERATIONS
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
+from trizone.cluster.security.credentials import Credentials, KnownKey
 from trizone.cluster.security.sigv4 import Request
 from trizone.dynamo.access.user import AccessKey, User
 from trizone.dynamo.table import KeySchema, Table
-from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
 
 TABLE = "arn:aws:dynamodb:us-east-1:000000000000:table/Orders"

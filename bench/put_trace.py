@@ -21,7 +21,7 @@ from bench.harness.server import started_cluster
 
 PUTS = 1_000
 STEPS = {
-    "router.http.connection:HttpConnection.data_received": "parse",
+    "api.http.connection:HttpConnection.data_received": "parse",
     "router.gateway:Gateway.handle": "check and route",
     "cluster.requests.lane:Lane._messages": "build the request",
     "storagenode.serving.dispatch:Dispatcher.dispatch": "decide and propose",
@@ -29,7 +29,7 @@ STEPS = {
     "storagenode.log.node_log:NodeLog.write": "write and sync the log",
     "storagenode.replicas.peers:InboundBatch.reply": "acknowledge",
     "storagenode.replicas.links:PeerLink._take_answer": "count an acknowledgement",
-    "storagenode.requests:Responder.write": "reply",
+    "storagenode.connections.router_connection:Responder.write": "reply",
     "cluster.requests.executor:Executor._replied": "respond",
 }
 

@@ -20,11 +20,11 @@ from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.image import image_start
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import ROUTER
+from trizone.cluster.security.credentials_file import read_credentials
 from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
-from trizone.router.access.credentials_file import read_credentials
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router
 

@@ -7,13 +7,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from trizone.api.http.limits import Limits
 from trizone.cluster.catalog.throttling import policy_of
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.dynamo.throttling import control_plane_throttled
-from trizone.router.api import Api, OperationSpec, Planner
-from trizone.router.context import RequestContext
-from trizone.router.http.limits import Limits
-from trizone.router.plan import Plan
+from trizone.router.core.api import Api, OperationSpec, Planner
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan
 
 
 class ControlPlaneLimit:

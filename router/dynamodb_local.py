@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import logging
 
+from trizone.api.http.landing_page import is_browser
+from trizone.api.http.messages import HEALTH_HEADER, TEXT, Handle, HttpRequest, HttpResponse, Respond
 from trizone.cluster.security.sigv4 import access_key
-from trizone.router.http.landing_page import is_browser
-from trizone.router.http.messages import HEALTH_HEADER, TEXT, Handle, HttpRequest, HttpResponse, Respond
 
 _UNSIGNED = (
     b'{"__type":"com.amazonaws.dynamodb.v20120810#MissingAuthenticationToken",'

@@ -1,9 +1,9 @@
 """Takes each HTTP request through the router's pipeline, from the parsed message to the response.
 
 The router's `RequestQueue` calls `Gateway.handle` for every request. The stages: resolve the operation, authenticate
-the sender, decode and validate the body, authorize and plan, execute. A *plan* (`router/plan.py`) is what an operation
-returns: a finished body, one call to a storage node, or a coroutine. Only the last needs a task.
-A large body goes through the same stages in steps (`router/steps.py`), between which other requests are served.
+the sender, decode and validate the body, authorize and plan, execute. A *plan* (`router/core/plan.py`) is what an
+operation returns: a finished body, one call to a storage node, or a coroutine. Only the last needs a task. A large body
+goes through the same stages in steps (`trizone/cluster/runtime/steps.py`), between which other requests are served.
 
 One `RequestHandler` carries a request through all stages, since an object per stage would cost as much as the work
 itself.
@@ -22,34 +22,34 @@ from typing import TYPE_CHECKING, Any, Protocol
 import msgspec
 from msgspec.structs import replace
 
+from trizone.api.arns import Arns
+from trizone.api.http.messages import HttpRequest, HttpResponse, Respond, may_be_retry, plain_response, with_reason
 from trizone.cluster.features import Feature
 from trizone.cluster.monitoring import request_feed, usage_feed
 from trizone.cluster.monitoring.audit import UNKNOWN
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
+from trizone.cluster.runtime.steps import Steps, map_steps, slices
 from trizone.cluster.security.sigv4 import Request, access_key
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation
 from trizone.dynamo.table import Table
-from trizone.router.access.permissions import Arns
 from trizone.router.admin.call_tap import CallTap
 from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory
 from trizone.router.admin.routes import AdminRoute, check_body_size
-from trizone.router.api import Api, Operation, Planner, operations_by_name, operations_by_target
-from trizone.router.context import RequestContext
-from trizone.router.http.messages import HttpRequest, HttpResponse, Respond, may_be_retry, plain_response, with_reason
-from trizone.router.json_protocol import LARGE_BYTES, JsonProtocol
-from trizone.router.json_steps import JsonPieces
+from trizone.router.core.api import Api, Operation, Planner, operations_by_name, operations_by_target
+from trizone.router.core.context import RequestContext
+from trizone.router.core.json_protocol import LARGE_BYTES, JsonProtocol
+from trizone.router.core.json_steps import JsonPieces
+from trizone.router.core.plan import Immediate, Plan, Single, StalePlanError, UnfinishedPlan, Work
 from trizone.router.other_services import OtherServiceProtocol, other_service
-from trizone.router.plan import Immediate, Plan, Single, StalePlanError, UnfinishedPlan, Work
 from trizone.router.request_handler import FALLBACK_PROTOCOL, InternalRequestHandler, Observer, RequestHandler
-from trizone.router.steps import Steps, map_steps, slices
 from trizone.router.unsupported import UnsupportedOperations
 
 if TYPE_CHECKING:
     from trizone.router.access.guard import Guard
-    from trizone.router.access.principal import Principal
+    from trizone.router.core.principal import Principal
 
 REPLANS_MAX = 4
 """How often a request is planned again after its table has changed, before it fails."""

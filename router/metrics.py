@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
+from trizone.api.table_names import table_name
 from trizone.cluster.monitoring.histogram import Histogram
 from trizone.cluster.monitoring.traffic import ERROR_KINDS, Counts
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
-from trizone.router.api import Operation
-from trizone.router.catalog import table_name
+from trizone.router.core.api import Operation
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric

@@ -8,10 +8,10 @@ from typing import Any, Final
 
 import orjson
 
+from trizone.api.arns import Arns
+from trizone.api.http.messages import HttpRequest, HttpResponse
+from trizone.api.shapes.validation import OperationShape
 from trizone.dynamo.errors import ApiError, unknown_operation
-from trizone.router.access.permissions import Arns
-from trizone.router.http.messages import HttpRequest, HttpResponse
-from trizone.router.shapes.validation import OperationShape
 
 _SCOPE: Final = re.compile(rb"(?:/|%2F)([a-z0-9-]{1,64})(?:/|%2F)aws4_request")
 _TARGET: Final = re.compile(rb"[\w.]{1,200}")

@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from msgspec.structs import replace
 
+from trizone.api.arns import Arns
+from trizone.api.http.messages import NO_REPLY, HttpRequest, HttpResponse, Respond, with_reason
 from trizone.cluster.monitoring import request_feed, usage_feed
 from trizone.cluster.monitoring.audit import AdminChange
 from trizone.cluster.requests.call import TableLockedError
@@ -26,21 +28,19 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_doubt, internal
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.access.authorization import UnknownTable
-from trizone.router.access.permissions import Arns
 from trizone.router.admin.call_tap import CallTap, described_parts, record_usage
 from trizone.router.admin.changes import READ_BYTES_MAX, api_change
 from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory, attempts_of, timing_of
 from trizone.router.admin.request_records import DESCRIBED_BYTES_MAX, attempt_of, shortened, tables_of
-from trizone.router.api import ApiProtocol, Operation, Planner
-from trizone.router.context import RequestContext
-from trizone.router.http.messages import NO_REPLY, HttpRequest, HttpResponse, Respond, with_reason
-from trizone.router.json_protocol import JsonProtocol
-from trizone.router.plan import Plan, StalePlanError, Work, carry_out
+from trizone.router.core.api import ApiProtocol, Operation, Planner
+from trizone.router.core.context import RequestContext
+from trizone.router.core.json_protocol import JsonProtocol
+from trizone.router.core.plan import Plan, StalePlanError, Work, carry_out
 
 if TYPE_CHECKING:
     from trizone.router.access.guard import Guard
-    from trizone.router.access.principal import Principal
+    from trizone.router.core.principal import Principal
 
 FALLBACK_PROTOCOL = JsonProtocol("")
 """Encodes the errors of requests that belong to no API."""

@@ -10,6 +10,10 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from importlib import import_module
 
+from trizone.api.http.buffers import UnsentReplies
+from trizone.api.http.cross_origin import ANY, CrossOrigin
+from trizone.api.http.limits import Limits
+from trizone.api.http.server import HttpServer
 from trizone.cluster.archive.keys import Unlock, unlock_with
 from trizone.cluster.blocks.scratch import Scratch
 from trizone.cluster.clients.admin import AdminClient
@@ -26,7 +30,9 @@ from trizone.cluster.runtime.image import IMITATES, PLAIN
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.cluster.runtime.pace import ClientActivity, TimeShare
 from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.step_runner import StepRunner
 from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.security.credentials import Credentials, KnownKey
 from trizone.cluster.security.https import HttpsContext
 from trizone.cluster.security.secrets import Keyring
 from trizone.cluster.settings import RouterSettings
@@ -34,7 +40,6 @@ from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.timekeeping.reporting import process_name
 from trizone.cluster.wire import common_pb2
 from trizone.dynamo.strict import rules_in_force
-from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
 from trizone.router.admin.command_routes import command_routes
 from trizone.router.admin.dax_route import cache_user, dax_route
@@ -48,24 +53,19 @@ from trizone.router.admin.request_history import RequestHistory
 from trizone.router.admin.routes import AdminRoute
 from trizone.router.admin.status_page import status_routes
 from trizone.router.admin.trigger_route import trigger_route
-from trizone.router.api import Api, operations_by_name
 from trizone.router.apis.registry import APIS
-from trizone.router.catalog import RouterCatalog
-from trizone.router.context import RequestContext
 from trizone.router.control_plane import ControlPlaneLimit
+from trizone.router.core.api import Api, operations_by_name
+from trizone.router.core.catalog import RouterCatalog
+from trizone.router.core.context import RequestContext
 from trizone.router.dynamodb_local import health_answer, watching_keys
 from trizone.router.faults.api import RouterFaults
 from trizone.router.gateway import Gateway
-from trizone.router.http.buffers import UnsentReplies
-from trizone.router.http.cross_origin import ANY, CrossOrigin
-from trizone.router.http.limits import Limits
-from trizone.router.http.request_queue import RequestQueue
-from trizone.router.http.server import HttpServer
 from trizone.router.jobs.run import JOBS_SHARE, JobContext
 from trizone.router.jobs.runner import JobRunner
 from trizone.router.metrics import RequestMetrics
+from trizone.router.queueing.request_queue import RequestQueue
 from trizone.router.reads.index_wait import IndexWaitingExecutor
-from trizone.router.step_runner import StepRunner
 from trizone.router.triggers.service import RouterTriggers
 from trizone.router.workers import WORKERS
 

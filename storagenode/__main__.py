@@ -38,12 +38,12 @@ from trizone.cluster.system.kernel import usable_cores
 from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.cluster.wire import node_pb2
-from trizone.storagenode import identity
 from trizone.storagenode.catch_up import waiting_for
+from trizone.storagenode.core import identity
+from trizone.storagenode.core.identity import IdentityError
+from trizone.storagenode.core.log_errors import LogError
 from trizone.storagenode.data_folder import FolderError, take_folder
 from trizone.storagenode.faults import NodeFaults
-from trizone.storagenode.identity import IdentityError
-from trizone.storagenode.log.errors import LogError
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.storage.integrity.crash_file import record_crashes

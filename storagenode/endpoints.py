@@ -9,12 +9,12 @@ from trizone.cluster.catalog.encoder import CatalogEncoder
 from trizone.cluster.net.transport import Stream
 from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.wire import common_pb2, node_pb2, storage_pb2
+from trizone.storagenode.connections.load import ServingLoad
+from trizone.storagenode.connections.router_connection import RouterConnection
+from trizone.storagenode.control.reports import Reports
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.reports import Reports
-from trizone.storagenode.requests import RouterConnection
 from trizone.storagenode.serving.broken_links import broken_links
 from trizone.storagenode.serving.dispatch import Dispatcher, refuse_foreign_router
-from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.relay import Relay
 
 

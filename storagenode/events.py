@@ -6,10 +6,10 @@ from functools import partial
 
 from trizone.replication.effects import FIRST_EPOCH
 from trizone.replication.messages import Message
-from trizone.storagenode.admin_session import AdminSession
+from trizone.storagenode.control.admin_session import AdminSession
+from trizone.storagenode.control.replica_reports import ReplicaReports
+from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
-from trizone.storagenode.log.errors import LogCorrupt
-from trizone.storagenode.replica_reports import ReplicaReports
 from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.replicas.elections import ElectionTimers
 from trizone.storagenode.replicas.health import Damage

@@ -9,11 +9,11 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from trizone.cluster.replica_problems import ReplicaProblem
+from trizone.storagenode.control.replica_reports import problem_of
 from trizone.storagenode.feeds.propagation import IndexLag
 from trizone.storagenode.impairment_metrics import impairment_metrics
 from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replica_metrics import replica_metrics, table_metrics
-from trizone.storagenode.replica_reports import problem_of
 from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
 

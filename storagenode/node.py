@@ -31,22 +31,24 @@ from trizone.cluster.timekeeping.keeper import TimeKeeper
 from trizone.cluster.wire import node_pb2
 from trizone.replication.roll_call import RUN_BITS
 from trizone.replication.timing import Timing
-from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.capacity.reporter import UsageReporter
-from trizone.storagenode.catalog_copy import load_catalog
-from trizone.storagenode.catalog_updates import CatalogUpdates
-from trizone.storagenode.catalog_writer import CatalogWriter
+from trizone.storagenode.connections.load import ServingLoad
+from trizone.storagenode.control.admin_session import AdminSession
+from trizone.storagenode.control.catalog_copy import load_catalog
+from trizone.storagenode.control.catalog_updates import CatalogUpdates
+from trizone.storagenode.control.catalog_writer import CatalogWriter
+from trizone.storagenode.control.reports import Reports, ordered_drops
+from trizone.storagenode.core.identity import DowngradeGuard, start_identity
+from trizone.storagenode.core.local_catalog import LocalCatalog
+from trizone.storagenode.core.log_errors import LogContradicted, LogError
+from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
 from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
 from trizone.storagenode.feeds.feeds import Feeds
-from trizone.storagenode.health_file import HealthFile
-from trizone.storagenode.identity import DowngradeGuard, start_identity
 from trizone.storagenode.impairment.monitor import ImpairmentMonitor
 from trizone.storagenode.impairment.space_pressure import Pressure
-from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.log.damaged_segments import DamagedSegments
-from trizone.storagenode.log.errors import LogContradicted, LogError
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.replicas.context import ReplicaContext
@@ -56,6 +58,7 @@ from trizone.storagenode.replicas.entry_caches import bound_caches
 from trizone.storagenode.replicas.fetcher import EntryFetcher
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hand_overs import HandOvers
+from trizone.storagenode.replicas.health_file import HealthFile
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import CONTROL_METHOD
 from trizone.storagenode.replicas.links import METHOD as PEER_METHOD
@@ -65,13 +68,11 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.replicas.replacing.replacer import Replacer
+from trizone.storagenode.replicas.roll_call import run_roll_call
 from trizone.storagenode.replicas.thrifty import ThriftySending
-from trizone.storagenode.reports import Reports, ordered_drops
-from trizone.storagenode.roll_call import run_roll_call
 from trizone.storagenode.seams import Seams
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.eventual_reads import EventualReads
-from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.stream_waits import StreamWaits
 from trizone.storagenode.serving.vector_searches import VectorSearches
@@ -86,7 +87,6 @@ from trizone.storagenode.starting import open_log, when_there_is_room
 from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import stop_files
-from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.upkeep.encrypting import Encrypting
 from trizone.storagenode.upkeep.load_checks import LoadChecks

@@ -14,15 +14,15 @@ from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.storagenode.health_file import load_healths, save_healths
-from trizone.storagenode.identity import Identity
-from trizone.storagenode.log.errors import LogBroken, LogContradicted, LogCorrupt, LogError, LogForgotten, LogFull
+from trizone.storagenode.core.identity import Identity
+from trizone.storagenode.core.log_errors import LogBroken, LogContradicted, LogCorrupt, LogError, LogForgotten, LogFull
+from trizone.storagenode.core.store_errors import StoreFull, is_out_of_space
 from trizone.storagenode.log.node_log import NodeLog, Recovered
 from trizone.storagenode.log.segments import has_log
 from trizone.storagenode.replicas.health import WHOLE, after_restart
+from trizone.storagenode.replicas.health_file import load_healths, save_healths
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import stop_files
-from trizone.storagenode.storage.errors import StoreFull, is_out_of_space
 from trizone.storagenode.storage.integrity.crash_file import retire_crashing_stores
 from trizone.storagenode.storage.stop_files import LastStop
 from trizone.storagenode.storage.store import Stores

@@ -11,9 +11,10 @@ import json
 from pathlib import Path
 from typing import Any
 
-MODEL_FILE = Path(__file__).resolve().parents[1] / "router" / "shapes" / "model.json"
+ROOT = Path(__file__).resolve().parents[1]
+MODEL_FILE = ROOT / "trizone" / "api" / "shapes" / "model.json"
 SERVICES = ("dynamodb", "dynamodbstreams")
-SCALING_FILE = MODEL_FILE.parents[1] / "apis" / "scaling" / "model.json"
+SCALING_FILE = ROOT / "router" / "apis" / "scaling" / "model.json"
 SCALING_SERVICES = ("application-autoscaling",)
 BOUNDS = ("enum", "min", "max", "pattern")
 

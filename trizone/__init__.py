@@ -1,15 +1,32 @@
 """Trizone, a DynamoDB-compatible store that runs as a real cluster.
 
 The modules directly in this package are public, with the names in their `__all__`. Every subpackage is internal, except
-for the name `trizone.cluster.Cluster`. See docs/using/public-interface.md. The layers, from the top:
+for the name `trizone.cluster.Cluster`. See docs/using/public-interface.md.
 
-    __main__  in_process  faults  triggers  stacks  streams  errors the public interface, with pytest_plugin
-    cli  console  scenario  launcher  handlers  client  local       the tools behind it
-    loading  backfill  backup                                       the engines that move data for those tools
-    single_process  suites                                          the test server, and existing suites on it
-    router  storagenode  autoadmin  replicator                      the services, which never import each other
-    formats  cluster                                                what they share
-    dynamo  replication                                             the pure core: DynamoDB's data model, and Raft
+The database:
+
+    router          serves DynamoDB's API, and keeps no state
+    storagenode     stores partitions, and replicates each write
+    autoadmin       places, splits and rebuilds partitions
+    replicator      joins regions into global tables
+    cache           serves DAX clients
+    api             parses and validates AWS's requests, for routers and tools alike
+    formats         reads and writes the files of imports, exports and templates
+    cluster         holds what all services need: settings, the catalog, transports, metrics
+    replication     implements Raft, without I/O
+    dynamo          defines DynamoDB's data model, without I/O
+
+The tools for testing applications:
+
+    testing         runs an application's tests and handlers on a temporary cluster, and finds its bugs
+    scenario        runs a program through timed faults, and judges what it saw
+
+The tools for data and for operators:
+
+    data_tools      imports, exports, copies, backfills and designs tables
+    operator_tools  starts a cluster on one machine, backs it up, and collects support bundles
+
+All tools share `toolkit`. Users reach them through `cli`, the command line, and `console`, the web application.
 """
 
 from __future__ import annotations

@@ -56,7 +56,7 @@ if TYPE_CHECKING:
     from trizone.cache.service import CacheService
     from trizone.data_tools.loading.seeding import SeedFiles
     from trizone.dax import Dax
-    from trizone.router.triggers.service import RouterTriggers
+    from trizone.router.embedding import RouterTriggers
     from trizone.stacks import DeployedStack
     from trizone.triggers import Triggers
 

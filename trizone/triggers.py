@@ -20,7 +20,7 @@ from trizone.toolkit.client.mappings import MappingClient
 from trizone.toolkit.client.router_client import RouterClient
 
 if TYPE_CHECKING:
-    from trizone.router.triggers.service import RouterTriggers
+    from trizone.router.embedding import RouterTriggers
 
 __all__ = ["MappingOptions", "TriggerError", "Triggers"]
 

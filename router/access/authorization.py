@@ -13,26 +13,20 @@ from functools import lru_cache
 from itertools import product
 from typing import Any
 
+from trizone.api.arns import Arns
+from trizone.api.table_names import table_name
+from trizone.api.tables.attachments import attachments_of, stream_label, stream_owner
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.security.credentials import Account, in_force, principal_context
 from trizone.dynamo.access.condition_keys import RESOURCE_TAG, tag_context
 from trizone.dynamo.access.policy import Statement, Verdict, condition_keys, policy_of, verdict
 from trizone.dynamo.errors import ApiError, resource_not_found
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
-from trizone.router.access.credentials import Account, in_force, principal_context
-from trizone.router.access.permissions import (
-    FINE_GRAINED_KEYS,
-    SEARCH_ACTION,
-    AccessRequest,
-    Arns,
-    Need,
-    on_item,
-    on_rows,
-)
-from trizone.router.access.principal import ConditionContext
-from trizone.router.api import Operation
-from trizone.router.catalog import table_name
-from trizone.router.tables.attachments import attachments_of, stream_label, stream_owner
+from trizone.router.access.permissions import FINE_GRAINED_KEYS, SEARCH_ACTION, on_item, on_rows
+from trizone.router.core.access_request import AccessRequest, Need
+from trizone.router.core.api import Operation
+from trizone.router.core.principal import ConditionContext
 
 RESOURCE_STATEMENTS_MAX = 4_096
 CACHED_ALLOWS_MAX = 4_096

@@ -12,6 +12,8 @@ from collections.abc import Callable, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Literal
 
+from trizone.api.arns import Arns
+from trizone.cluster.security.credentials import Credentials
 from trizone.cluster.security.sigv4 import SERVICE, Request, Verifier
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
@@ -24,11 +26,10 @@ from trizone.router.access.authorization import (
     may_read_whole,
     needs_reading,
 )
-from trizone.router.access.credentials import Credentials
-from trizone.router.access.permissions import AccessRequest, Arns
-from trizone.router.access.principal import ConditionContext, Principal
-from trizone.router.api import Operation
-from trizone.router.context import RequestContext
+from trizone.router.core.access_request import AccessRequest
+from trizone.router.core.api import Operation
+from trizone.router.core.context import RequestContext
+from trizone.router.core.principal import ConditionContext, Principal
 
 if TYPE_CHECKING:
     from trizone.cluster.catalog.topology import Topology

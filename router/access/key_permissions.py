@@ -7,15 +7,17 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
+from trizone.api.arns import Arns
+from trizone.api.tables.encryption import named_key
 from trizone.cluster.encryption.key_ring import key_service_of
 from trizone.cluster.encryption.key_service import KeyRefusedError, KeyUnreachableError
 from trizone.cluster.encryption.key_states import aws_managed_key
 from trizone.cluster.settings import SettingsError
 from trizone.dynamo.access.condition_keys import KMS_ACTIONS
 from trizone.dynamo.errors import unavailable
-from trizone.router.access.permissions import AccessRequest, Arns, Need, given
-from trizone.router.context import RequestContext
-from trizone.router.tables.encryption import named_key
+from trizone.router.access.permissions import given
+from trizone.router.core.access_request import AccessRequest, Need
+from trizone.router.core.context import RequestContext
 
 
 def on_key(members: Mapping[str, Any] | None, arns: Arns) -> Iterator[AccessRequest]:

@@ -6,29 +6,23 @@ Source: "Actions, resources, and condition keys for Amazon DynamoDB" in AWS's se
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from collections.abc import Set as AbstractSet
-from enum import Enum
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
-from trizone.cluster.catalog.topology import Topology
+from trizone.api.arns import Arns
+from trizone.api.table_names import table_name
+from trizone.api.tables.attachments import stream_label
+from trizone.api.tables.encryption import named_key
 from trizone.dynamo.access.condition_keys import KINESIS_ACTIONS, REQUEST_TAG, TAG_KEYS, tag_context
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import AttributeValue, canonical_value
 from trizone.formats.manifests import under
-from trizone.router.catalog import table_name
-from trizone.router.context import RequestContext
+from trizone.router.core.access_request import AccessRequest, Details, Need
 from trizone.router.streams.identifiers import decode_iterator
-from trizone.router.tables.attachments import stream_label
-from trizone.router.tables.encryption import named_key
-
-Details = Callable[[Table | None, AbstractSet[str]], dict[str, tuple[str, ...]]]
-"""Computes the request's own condition keys. Some need the table's key schema (the table may not exist). The second
-argument names the required keys; the result may have more.
-"""
 
 LEADING_KEYS = "dynamodb:leadingkeys"
 PARTITION_KEYS = tuple(f"dynamodb:{place}partitionkeyvalues" for place in ("first", "second", "third", "fourth"))
@@ -41,63 +35,6 @@ FULL_TABLE_SCAN = "dynamodb:fulltablescan"
 SEARCH_ACTION = "dynamodb:SearchVectors"
 FINE_GRAINED_KEYS = frozenset({LEADING_KEYS, *PARTITION_KEYS, ATTRIBUTES, SELECT})
 """A statement with a condition on one of these allows no search (AWS's agent toolkit, on vector search)."""
-
-
-class Need(Enum):
-    """What happens without an Allow. A Deny holds in every case."""
-
-    REQUIRED = "the request is refused"
-    EXPECTED = "the router warns: AWS would refuse the request, but a release of Trizone served it"
-    OPTIONAL = "nothing: it is another name for a resource of the request"
-
-
-class AccessRequest(NamedTuple):
-    """An `action` such as "dynamodb:GetItem" on the ARN `resource`. `table` names the resource's table, or is "".
-    `exists` is False if the request creates that table. `is_known` is False if the resource is a catalog record that
-    this router lacks, or has another name that only `look_up` finds.
-
-    `tags` are the resource's, unless it belongs to `table`, and `region` is its region if that is not the request's.
-    `look_up` reads what the catalog does not tell, and returns the accesses that take this one's place.
-    """
-
-    action: str
-    resource: str
-    table: str = ""
-    details: Details = lambda _table, _wanted: {}
-    exists: bool = True
-    is_known: bool = True
-    need: Need = Need.REQUIRED
-    tags: Mapping[str, str] = {}
-    region: str = ""
-    look_up: Callable[[RequestContext], Awaitable[list[AccessRequest]]] | None = None
-
-
-class Arns:
-    """Builds one region's ARNs from their parts, so that no alternative spelling bypasses a policy.
-
-    The `topology` has the resources that a request names only indirectly, such as a mapping's stream.
-    """
-
-    def __init__(self, region: str, account_id: str, topology: Topology | None = None) -> None:
-        self.region, self.account_id, self._topology = region, account_id, topology
-        self.records = topology.records if topology else {}
-        self._prefix = f"arn:aws:dynamodb:{region}:{account_id}:table/"
-
-    def table_named(self, name: str) -> Table | None:
-        return self._topology.table_named(table_name(name)) if self._topology else None
-
-    def table(self, name: str) -> str:
-        return self._prefix + table_name(name)
-
-    def index(self, name: str, index: str | None) -> str:
-        return f"{self.table(name)}/index/{index}" if index else self.table(name)
-
-    def stream(self, arn: str) -> str:
-        return f"{self.table(arn)}/stream/{stream_label(arn)}"
-
-
-Permissions = Callable[[str, dict[str, Any], Arns], Iterator[AccessRequest]]
-"""From an operation's name and a request of its shape. Raises ApiError if the request is malformed."""
 
 
 # --- single items, queries and scans ---

@@ -13,16 +13,16 @@ from typing import Any
 import orjson
 from msgspec.structs import replace
 
+from trizone.api.tables.attachments import attachments_of, stream_label, with_attachments
+from trizone.api.tables.table_checks import INVALID
 from trizone.cluster.features import Feature
 from trizone.dynamo.access.condition_keys import check_new_denies
 from trizone.dynamo.access.policy import POLICY_SIZE_MAX, VERSIONS, policy_of
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Attachments, Table
-from trizone.router.context import RequestContext
-from trizone.router.tables.attachments import attachments_of, stream_label, with_attachments
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_changes import require_feature
-from trizone.router.tables.table_checks import INVALID
 
 NO_POLICY = "NO_POLICY"
 """The ExpectedRevisionId of a table that is to have no policy yet."""

@@ -7,6 +7,11 @@ from collections.abc import Set as AbstractSet
 from functools import partial
 from typing import Any
 
+from trizone.api.arns import Arns
+from trizone.api.partiql.parse import Parsed, check_together, parse
+from trizone.api.partiql.planning import item_key, plan_select
+from trizone.api.partiql.statements import Delete, Exists, Insert, Select, Update, source_of
+from trizone.api.table_names import table_name
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.table import Table
@@ -16,8 +21,6 @@ from trizone.router.access.permissions import (
     FULL_TABLE_SCAN,
     RETURN_VALUES,
     SELECT,
-    AccessRequest,
-    Arns,
     equated,
     in_order,
     key_values,
@@ -25,10 +28,7 @@ from trizone.router.access.permissions import (
     return_values,
     within,
 )
-from trizone.router.catalog import table_name
-from trizone.router.partiql.parse import Parsed, check_together, parse
-from trizone.router.partiql.planning import item_key, plan_select
-from trizone.router.partiql.statements import Delete, Exists, Insert, Select, Update, source_of
+from trizone.router.core.access_request import AccessRequest
 
 PARTIQL_ACTIONS = ("PartiQLSelect", "PartiQLInsert", "PartiQLUpdate", "PartiQLDelete")
 

@@ -8,12 +8,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+from trizone.api.arns import Arns
+from trizone.api.scaling import names
+from trizone.api.table_names import table_name
+from trizone.api.tables.replicas import others
 from trizone.dynamo.table import ScalingDimension
 from trizone.router.access.key_permissions import on_key
-from trizone.router.access.permissions import AccessRequest, Arns, Need, given, on_objects, on_table, request_tags
-from trizone.router.catalog import table_name
-from trizone.router.scaling import names
-from trizone.router.tables.replicas import others
+from trizone.router.access.permissions import given, on_objects, on_table, request_tags
+from trizone.router.core.access_request import AccessRequest, Need
 
 ITEM_ACTIONS: Final = ("Scan", "Query", "GetItem", "PutItem", "UpdateItem", "DeleteItem", "BatchWriteItem")
 REPLICA_ACTIONS: Final = {

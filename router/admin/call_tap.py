@@ -14,8 +14,8 @@ from trizone.cluster.monitoring.usage_feed import TableAccess, UsageFeed, UsageR
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.router.api import Operation
-from trizone.router.context import RequestContext
+from trizone.router.core.api import Operation
+from trizone.router.core.context import RequestContext
 
 if TYPE_CHECKING:
     from trizone.cluster.requests.executor import CallRunner

@@ -11,10 +11,10 @@ from typing import Any, Final
 
 import orjson
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.faults.model import CHECK_PATH, LEASES_PATH
 from trizone.cluster.monitoring.audit import AdminChange
 from trizone.cluster.monitoring.log_lines import WORD_LENGTH_MAX
-from trizone.router.http.messages import HttpRequest
 
 READ_BYTES_MAX: Final = 64 << 10
 """A larger body is not parsed for the audit log alone, because its sender may be anybody."""

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.clients.commands import (
     PATH,
@@ -26,7 +27,6 @@ from trizone.dynamo.errors import ApiError, validation
 from trizone.router.access.guard import Guard
 from trizone.router.admin.changes import command_change
 from trizone.router.admin.routes import AdminRoute, refuse_web_pages
-from trizone.router.http.messages import HttpRequest
 
 RELAYED: Final[tuple[type[AdminCommand[Any]], ...]] = (
     Throttling,

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import orjson
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.cache_routes import BUILT_IN_KEY, DAX_ACTIONS, PATH, SERVE_ACTION
+from trizone.cluster.security.credentials import KnownKey
 from trizone.dynamo.access.user import User
-from trizone.router.access.credentials import KnownKey
 from trizone.router.access.guard import Guard
 from trizone.router.admin.changes import no_change
 from trizone.router.admin.routes import AdminRoute, refuse_web_pages
-from trizone.router.context import RequestContext
-from trizone.router.http.messages import HttpRequest
+from trizone.router.core.context import RequestContext
 
 
 def dax_route(context: RequestContext, guard: Guard | None) -> AdminRoute:

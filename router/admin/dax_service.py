@@ -17,6 +17,7 @@ from typing import Any, Final
 import msgspec
 import orjson
 
+from trizone.api.tables.table_description import describe
 from trizone.cluster.cache_routes import (
     CONTROL_ACTION,
     DAX_ACTIONS,
@@ -36,9 +37,9 @@ from trizone.cluster.security.sigv4 import ALGORITHM, Request
 from trizone.dynamo.errors import ApiError, limit_exceeded, validation
 from trizone.dynamo.values import Item
 from trizone.router.access.guard import Guard
-from trizone.router.access.permissions import AccessRequest, given
-from trizone.router.context import RequestContext
-from trizone.router.tables.table_description import describe
+from trizone.router.access.permissions import given
+from trizone.router.core.access_request import AccessRequest
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_lookup import find_table
 
 LISTS_MAX: Final = 100_000

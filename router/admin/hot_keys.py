@@ -6,6 +6,7 @@ import asyncio
 
 import msgspec
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.clients.admin import AdminClient, NoLeaderError
 from trizone.cluster.monitoring.hot_keys import PATH, HotKey, HotKeys
 from trizone.cluster.requests.call import Call
@@ -16,7 +17,6 @@ from trizone.dynamo.keys import HASH_SIZE, next_key, prefix_end
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import load
 from trizone.router.admin.routes import AdminRoute
-from trizone.router.http.messages import HttpRequest
 from trizone.router.reads.pages import is_segment_start
 from trizone.router.reads.range_reader import first_partition
 

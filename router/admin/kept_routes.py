@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.clients.survey import connected_routers
 from trizone.cluster.monitoring.audit import AuditLog
 from trizone.cluster.monitoring.kept_requests import (
@@ -24,7 +25,6 @@ from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire.common_pb2 import RouterRecord
 from trizone.router.access.guard import Guard
 from trizone.router.admin.routes import AdminRoute
-from trizone.router.http.messages import HttpRequest
 
 
 def kept_routes(

@@ -12,7 +12,7 @@ from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.access.condition_keys import named_policies
 from trizone.dynamo.access.user import User
 from trizone.router.admin.policy_lint import policy_warnings
-from trizone.router.catalog import RouterCatalog
+from trizone.router.core.catalog import RouterCatalog
 
 IDLE_SECONDS = 3600.0
 

@@ -6,14 +6,14 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 from urllib.parse import unquote
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.process_report import METHODS, PATH, RELAY_PATH, ProcessReporter
 from trizone.cluster.security.access import AUTO_ADMIN, REPLICATOR, STORAGE_NODE
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.errors import validation
 from trizone.router.admin.routes import AdminRoute, refuse_web_pages
-from trizone.router.catalog import RouterCatalog
-from trizone.router.http.messages import HttpRequest
+from trizone.router.core.catalog import RouterCatalog
 
 RELAY_TIMEOUT_S: Final = 30.0
 """The command decides how long it waits. This only ends the calls that it has given up."""

@@ -6,12 +6,12 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.monitoring.audit import OK, AdminChange, AuditLog, AuditRecord
 from trizone.cluster.runtime.clock import Clock
-from trizone.router.http.messages import HttpRequest
 
 if TYPE_CHECKING:
-    from trizone.router.access.principal import Principal
+    from trizone.router.core.principal import Principal
 
 _CLAIMED_KEY: Final = re.compile(rb"Credential=([^/ ]{1,32})/[0-9]{8}/")
 """Too short for a secret of 40 characters, which a client may send in place of its key by mistake."""

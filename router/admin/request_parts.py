@@ -11,6 +11,9 @@ from contextlib import suppress
 from functools import cache
 from typing import Any, Final
 
+from trizone.api.members import RequestMember
+from trizone.api.partiql.parse import check_together, parse
+from trizone.api.partiql.statements import Exists
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.monitoring.request_feed import RequestPart
 from trizone.cluster.monitoring.usage_feed import TableAccess
@@ -21,10 +24,7 @@ from trizone.dynamo.table import Table
 from trizone.formats.plain_json import brief_text
 from trizone.router.admin.request_records import TEXT_MAX, shortened
 from trizone.router.admin.request_shapes import expressions_text
-from trizone.router.api import Operation
-from trizone.router.items.members import RequestMember
-from trizone.router.partiql.parse import check_together, parse
-from trizone.router.partiql.statements import Exists
+from trizone.router.core.api import Operation
 
 MEMBERS_SHOWN: Final = 5
 """So many of a table's members in a batch or transaction are described. The others are only counted."""

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final
 
-from trizone.router.access.permissions import Arns
-from trizone.router.api import Operation
+from trizone.api.arns import Arns
+from trizone.router.core.api import Operation
 
 TEXT_MAX: Final = 300
 DESCRIBED_BYTES_MAX: Final = 16 << 10

@@ -9,15 +9,15 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import astuple
 
+from trizone.api.members import equalities
+from trizone.api.partiql.parse import parse
+from trizone.api.partiql.planning import parts_of, plan_select
+from trizone.api.partiql.statements import Select
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import KeySchema
 from trizone.dynamo.values import AttributeValue
-from trizone.router.items.members import equalities
-from trizone.router.partiql.parse import parse
-from trizone.router.partiql.planning import parts_of, plan_select
-from trizone.router.partiql.statements import Select
 
 NAME_LENGTH_MAX: Final = 255
 """Names are cut, because one expression can mention a name of 64 KB a thousand times."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.monitoring.audit import AdminChange
 from trizone.dynamo.errors import ApiError, validation
 from trizone.router.admin.changes import route_change
-from trizone.router.http.messages import HttpRequest
 
 ROUTE_BODY_MAX: Final = 64 << 10
 

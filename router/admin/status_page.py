@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.clients.survey import (
     PATH,
     QUICK_PATH,
@@ -26,8 +27,7 @@ from trizone.dynamo.access.user import User
 from trizone.router.admin.policy_lint import unmatched_denies
 from trizone.router.admin.policy_watch import stored_policies
 from trizone.router.admin.routes import AdminRoute
-from trizone.router.catalog import RouterCatalog
-from trizone.router.http.messages import HttpRequest
+from trizone.router.core.catalog import RouterCatalog
 
 POLICIES_PER_TURN = 32
 """A survey checks so many policies before it lets the router serve other requests."""

@@ -11,6 +11,7 @@ from itertools import islice
 from typing import Any, Final, NamedTuple
 from zlib import crc32
 
+from trizone.api.members import RequestMember
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.cost import Cost, item_cost, page_cost, write_cost
 from trizone.cluster.monitoring.usage_feed import AccessKind, KeyAccess, TableAccess
@@ -27,8 +28,7 @@ from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import Item, ItemView, canonical_item, dump, load
 from trizone.router.admin.request_records import shortened
 from trizone.router.admin.request_shapes import appended, read_shape
-from trizone.router.api import Operation
-from trizone.router.items.members import RequestMember
+from trizone.router.core.api import Operation
 
 VALUE_LENGTH_MAX: Final = 100
 NAMES_MAX: Final = 4

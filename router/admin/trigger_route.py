@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.catalog.mappings import HOST_PATH
 from trizone.router.admin.changes import no_change
 from trizone.router.admin.routes import AdminRoute, refuse_web_pages
-from trizone.router.http.messages import HttpRequest
 from trizone.router.triggers.service import RouterTriggers
 
 

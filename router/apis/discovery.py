@@ -8,7 +8,7 @@ from importlib import import_module
 
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.router.access.permissions import on_table
-from trizone.router.api import OperationSpec, deferred
+from trizone.router.core.api import OperationSpec, deferred
 
 
 def specs_in(package: str) -> Mapping[str, OperationSpec]:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.tables import description_parts as parts
 from trizone.cluster.archive.records import Backup
 from trizone.dynamo.definition.members import definition_of, key_schema
 from trizone.dynamo.table import Index, Table
-from trizone.router.tables import description_parts as parts
 
 
 def backup_type(backup: Backup) -> str:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
+from trizone.api.tables.table_description import table_arn
 from trizone.cluster.archive.records import BACKUPS, RESTORE, Backup, Restore, restore_job_id
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import Table
-from trizone.router.context import RequestContext
-from trizone.router.tables.table_description import table_arn
+from trizone.router.core.context import RequestContext
 
 BACKUP_ARN: Final = re.compile(
     r"arn:aws:dynamodb:(?P<region>[^:]+):(?P<account>[0-9]{12}):table/"

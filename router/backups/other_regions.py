@@ -21,7 +21,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.dynamo.errors import ApiError, unavailable, validation
 from trizone.dynamo.table import Table
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 
 CATCH_UP_S: Final = 3.0
 """How long a request waits for the archive to show what the other region has just done."""

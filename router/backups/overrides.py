@@ -7,13 +7,13 @@ from typing import Any, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from trizone.api.tables import table_checks as checks
+from trizone.api.tables.encryption import key_of
+from trizone.api.tables.index_checks import GLOBAL_INDEXES_MAX, LOCAL_INDEXES_MAX, check_names, check_projected
+from trizone.api.tables.vector_checks import check_vector_table
 from trizone.dynamo.definition.members import index_of, used_attributes
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import Index, Table, Throughput
-from trizone.router.tables import table_checks as checks
-from trizone.router.tables.encryption import key_of
-from trizone.router.tables.index_checks import GLOBAL_INDEXES_MAX, LOCAL_INDEXES_MAX, check_names, check_projected
-from trizone.router.tables.vector_checks import check_vector_table
 
 _Owner = TypeVar("_Owner", Table, Index)
 

@@ -12,6 +12,7 @@ from contextlib import aclosing
 
 from msgspec.structs import replace
 
+from trizone.api.bulk_put import BulkWrite
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.history import items_of
@@ -29,7 +30,7 @@ from trizone.dynamo.keys import next_key
 from trizone.dynamo.regions import insights_by_id
 from trizone.dynamo.table import Table
 from trizone.router.backups.sources import folder_of
-from trizone.router.jobs.bulk_writes import BulkWrite, write_all
+from trizone.router.jobs.bulk_writes import write_all
 from trizone.router.jobs.new_table import IndexPace, begin_round, create_table, finish_load, loads_blocks, open_table
 from trizone.router.jobs.run import JobContext, JobFailedError, JobRun
 from trizone.router.jobs.table_scan import fraction_at

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import orjson
 
+from trizone.api.tables.table_description import describe_created, table_arn
 from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.keys import KeyUnavailableError
@@ -21,9 +22,8 @@ from trizone.router.backups.lookup import is_being_restored, running_restores
 from trizone.router.backups.other_regions import check_encryption
 from trizone.router.backups.overrides import with_overrides
 from trizone.router.backups.restore_job import while_loading
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_changes import require_table_features
-from trizone.router.tables.table_description import describe_created, table_arn
 
 RESTORES_MAX: Final = 50
 KEY_CHECK_S: Final = 3.0

@@ -17,9 +17,9 @@ from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.projection import project
 from trizone.dynamo.keys import next_key
 from trizone.dynamo.values import dump, load
-from trizone.formats.export_lines import ItemChange
+from trizone.formats.export_lines import ItemChange, RecordPage
 from trizone.router.jobs.run import JobContext, JobFailedError
-from trizone.router.jobs.table_scan import RecordPage, fraction_at
+from trizone.router.jobs.table_scan import fraction_at
 
 
 def folder_of(context: JobContext, source: ArchivedPeriod) -> TableFolder:

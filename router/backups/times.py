@@ -13,7 +13,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.formats.manifests import iso_time
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.continuous_backups import earliest_shown, recovery_window
 
 LAST_TIME: Final = 99_999_999_999.999

@@ -16,6 +16,7 @@ from typing import Final
 import msgspec
 import orjson
 
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import (
     AddFault,
@@ -44,8 +45,8 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.dynamo.errors import validation
 from trizone.router.admin.changes import fault_change
 from trizone.router.admin.routes import AdminRoute, refuse_web_pages
-from trizone.router.api import Operation, Planner
-from trizone.router.catalog import RouterCatalog
+from trizone.router.core.api import Operation, Planner
+from trizone.router.core.catalog import RouterCatalog
 from trizone.router.faults.events import InjectedEvents
 from trizone.router.faults.injection import FaultTarget, FaultyRequest
 from trizone.router.faults.leaders import find_leader
@@ -54,7 +55,6 @@ from trizone.router.faults.shards import split_shards
 from trizone.router.faults.transitions import TableTransitions
 from trizone.router.faults.triggers import BatchFaults
 from trizone.router.faults.validation import check_fault
-from trizone.router.http.messages import HttpRequest
 from trizone.router.reads.index_catch_up import let_indexes_catch_up
 
 COMMAND_TIMEOUT_S: Final = 60.0

@@ -8,8 +8,8 @@ from typing import Any
 
 import orjson
 
+from trizone.api.members import RequestMember
 from trizone.dynamo.errors import ApiError
-from trizone.router.items.members import RequestMember
 from trizone.router.items.statement_errors import statement_error
 
 

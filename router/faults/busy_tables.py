@@ -11,12 +11,12 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from trizone.api.tables.index_updates import only_one_index
+from trizone.api.tables.update_rules import INDEX_UPDATES, OCCUPYING, creates_or_deletes, occupies_table
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.faults.messages import Transition
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
-from trizone.router.tables.index_updates import only_one_index
 from trizone.router.tables.table_lookup import table_in_use
-from trizone.router.tables.update_rules import INDEX_UPDATES, OCCUPYING, creates_or_deletes, occupies_table
 
 _INDEX_LISTS: Final = ("GlobalSecondaryIndexes", "VectorIndexes")
 _INDEX_STATUSES: Final = {"Create": "CREATING", "Update": "UPDATING", "Delete": "DELETING"}

@@ -15,6 +15,7 @@ from functools import partial
 from hashlib import blake2b
 from typing import Any, Final, Protocol
 
+from trizone.api.members import RequestMember
 from trizone.cluster.failures import failure_of
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import CountHit, FaultState
@@ -29,13 +30,12 @@ from trizone.dynamo.errors import (
     unavailable,
 )
 from trizone.dynamo.throttling import CAUSES, Throttle, ThrottledError, control_plane_throttled, parse_reason
-from trizone.router.api import Operation
-from trizone.router.context import RequestContext
+from trizone.router.core.api import Operation
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, StalePlanError, Work, carry_out, when_planned
 from trizone.router.faults import batches, pages
 from trizone.router.faults.events import InjectedEvents
 from trizone.router.faults.matching import affected, is_on_items, may_affect, members_of
-from trizone.router.items.members import RequestMember
-from trizone.router.plan import Plan, StalePlanError, Work, carry_out, when_planned
 from trizone.router.streams.identifiers import expired_iterator
 from trizone.router.transactions.requests import canceled, cancellation_reason, throttle_failure
 

@@ -13,7 +13,7 @@ from trizone.cluster.clients.survey import node_reports
 from trizone.cluster.faults.model import Fault, FaultError
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.wire import node_pb2
-from trizone.router.catalog import RouterCatalog
+from trizone.router.core.catalog import RouterCatalog
 from trizone.router.faults.shards import partitions_for
 
 ELECTION_SECONDS: Final = 10.0

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
+from trizone.api.arns import Arns
+from trizone.api.members import RequestMember
 from trizone.cluster.faults.model import Fault
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.throttling import CAUSES, parse_reason
 from trizone.dynamo.values import AttributeValue, canonical_value
-from trizone.router.access.permissions import Arns
-from trizone.router.api import Operation
-from trizone.router.items.members import RequestMember
+from trizone.router.core.api import Operation
 
 TABLE_CHANGES: Final = ("CreateTable", "UpdateTable", "DeleteTable")
 FITS: Final[Mapping[str, Callable[[Operation], bool]]] = {

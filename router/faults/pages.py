@@ -13,11 +13,11 @@ from typing import Any, Final, TypeAlias
 
 import orjson
 
+from trizone.api.table_names import table_name
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.values import Item, canonical_item
-from trizone.router.catalog import table_name
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.reads.read_target import find_target
 
 NEARBY_VALUES: Final = 1_000

@@ -13,7 +13,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import index_partition_hash, row_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
-from trizone.router.catalog import RouterCatalog
+from trizone.router.core.catalog import RouterCatalog
 
 SPLIT_SECONDS: Final = 50.0
 POLL_SECONDS: Final = 0.02

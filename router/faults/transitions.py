@@ -17,20 +17,20 @@ from typing import Any, Final
 import orjson
 from msgspec.structs import replace
 
+from trizone.api.tables.table_description import describe
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import TRANSITIONS_MAX, BeginTransition, CancelTransition, FaultState, Transition
 from trizone.cluster.faults.model import Fault, FaultError
 from trizone.dynamo.errors import ApiError, limit_exceeded
 from trizone.dynamo.reasons import Reason
-from trizone.router.api import Operation
 from trizone.router.apis.dynamodb.list_tables import page_of
-from trizone.router.catalog import RouterCatalog
-from trizone.router.context import RequestContext
+from trizone.router.core.api import Operation
+from trizone.router.core.catalog import RouterCatalog
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work, carry_out, when_planned
 from trizone.router.faults import busy_tables
 from trizone.router.faults.injection import COUNT_TIMEOUT_S
 from trizone.router.faults.matching import TABLE_CHANGES, is_on_items, members_of
-from trizone.router.plan import Plan, Work, carry_out, when_planned
-from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import own_table_name
 
 _NO_TABLE_ID: Final = "none"

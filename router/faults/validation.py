@@ -11,7 +11,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import CAUSES, parse_reason
 from trizone.dynamo.values import canonical_value
-from trizone.router.api import Operation
+from trizone.router.core.api import Operation
 from trizone.router.faults.matching import FITS, is_on_items
 
 _FEATURES = {  # by kind or option

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.members import RequestMember, equalities
+from trizone.api.partiql.parse import parse
+from trizone.api.partiql.statements import Exists, Insert, is_read, source_of
+from trizone.api.table_names import table_name
 from trizone.dynamo.errors import ApiError
-from trizone.router.catalog import table_name
-from trizone.router.items.members import RequestMember, equalities
-from trizone.router.partiql.parse import parse
-from trizone.router.partiql.statements import Exists, Insert, is_read, source_of
 
 
 def statement_items(_operation: str, body: dict[str, Any]) -> list[RequestMember]:

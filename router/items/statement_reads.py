@@ -9,6 +9,20 @@ from typing import Any
 
 import orjson
 
+from trizone.api.partiql import columns
+from trizone.api.partiql.key_reads import KeyRead, key_reads
+from trizone.api.partiql.next_token import Position, decode_token, encode_token, fingerprint
+from trizone.api.partiql.planning import ReadPlan, item_key, plan_select
+from trizone.api.partiql.schema_checks import (
+    check_key_paths,
+    check_key_types,
+    check_select,
+    mistyped_key,
+    selected_key,
+)
+from trizone.api.partiql.spans import Span, Spans
+from trizone.api.partiql.statements import Select
+from trizone.api.partiql.strict_reads import READS_PER_PAGE, check_reads, plan_in_key_order
 from trizone.cluster.cost import item_cost, read_size
 from trizone.cluster.failures import error_of
 from trizone.cluster.key_range import ALL_KEYS
@@ -22,23 +36,9 @@ from trizone.dynamo.reasons import Reason
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue
-from trizone.router.consumed import body_of, consumed_member, is_brief
-from trizone.router.context import RequestContext
-from trizone.router.partiql import columns
-from trizone.router.partiql.key_reads import KeyRead, key_reads
-from trizone.router.partiql.next_token import Position, decode_token, encode_token, fingerprint
-from trizone.router.partiql.planning import ReadPlan, item_key, plan_select
-from trizone.router.partiql.schema_checks import (
-    check_key_paths,
-    check_key_types,
-    check_select,
-    mistyped_key,
-    selected_key,
-)
-from trizone.router.partiql.spans import Span, Spans
-from trizone.router.partiql.statements import Select
-from trizone.router.partiql.strict_reads import READS_PER_PAGE, check_reads, plan_in_key_order
-from trizone.router.plan import Call, Plan, Single, Work
+from trizone.router.core.consumed import body_of, consumed_member, is_brief
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Plan, Single, Work
 from trizone.router.reads.pages import Page
 from trizone.router.reads.query_range import QueryRange
 from trizone.router.reads.range_reader import read_range

@@ -9,6 +9,9 @@ from typing import Any
 
 import orjson
 
+from trizone.api.partiql.planning import item_key
+from trizone.api.partiql.schema_checks import check_key_paths, check_key_types, check_one_value_per_key
+from trizone.api.partiql.statements import Delete, Exists, Insert, Update
 from trizone.cluster.cost import write_cost
 from trizone.cluster.failures import error_of
 from trizone.cluster.wire import storage_pb2
@@ -22,12 +25,9 @@ from trizone.dynamo.reasons import Reason
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, Item, dump
-from trizone.router.consumed import body_of, consumed_member
-from trizone.router.context import RequestContext
-from trizone.router.partiql.planning import item_key
-from trizone.router.partiql.schema_checks import check_key_paths, check_key_types, check_one_value_per_key
-from trizone.router.partiql.statements import Delete, Exists, Insert, Update
-from trizone.router.plan import Call, Plan, Single
+from trizone.router.core.consumed import body_of, consumed_member
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Plan, Single
 
 NO_KEY = "Where clause does not contain a mandatory equality on all key attributes"
 NO_CONDITION = "EXISTS() must contain a single item read with additional condition"

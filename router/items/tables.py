@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from trizone.dynamo.table import Table
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work, carry_out
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work, carry_out
 from trizone.router.tables.table_lookup import own_table_name
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, TypeAlias
 
+from trizone.api.shapes.transaction_errors import table_names, wrong_region
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.compile import Compiled, check_placeholders
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.reasons import Reason
 from trizone.dynamo.values import Item, canonical_item
-from trizone.router.shapes.transaction_errors import table_names, wrong_region
 from trizone.router.tables.table_lookup import TABLE_ARN
 from trizone.router.transactions.requests import VALIDATION, Placed, canceled
 

@@ -6,47 +6,22 @@ import asyncio
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-import msgspec
-
+from trizone.api.bulk_put import BulkWrite
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call, StalePlanError
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import CONFLICTS, ApiError
-from trizone.dynamo.indexes import check_put_size
-from trizone.dynamo.item import item_size
-from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
+from trizone.dynamo.keys import validate_index_keys
 from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Table
-from trizone.dynamo.values import canonical_item, dump, load
+from trizone.dynamo.values import load
 from trizone.router.jobs.run import JobContext
 
 CALL_WRITES_MAX: Final = 100
 CALL_BYTES_MAX: Final = 128 << 10
 """A call is one log entry, and other requests wait while a node evaluates it."""
 PAUSE_S: Final = 0.05
-
-
-class BulkWrite(msgspec.Struct):
-    """A put of `item`, canonical JSON, or a delete if that is empty. `size` is in DynamoDB's bytes.
-
-    A partition executes a write with the same `operation_id` once; 0 gets a random id.
-    """
-
-    key: bytes
-    item: bytes
-    size: int
-    operation_id: int = 0
-
-
-def put_of(table: Table, raw: object) -> BulkWrite:
-    """The put of an item in DynamoDB JSON. Raises ApiError as PutItem would."""
-    item = canonical_item(raw)
-    size = item_size(item)
-    validate_item_key(table, item)
-    validate_index_keys(table, item)
-    check_put_size(table, item, size)
-    return BulkWrite(row_key(table.keys, table.attribute_types, item), dump(item), size)
 
 
 async def write_all(context: JobContext, table: Table, writes: Iterable[BulkWrite]) -> dict[bytes, ApiError]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from typing import Final, NamedTuple
+from typing import Final
 
 import msgspec
 
@@ -16,7 +16,7 @@ from trizone.cluster.requests.call import Call, StalePlanError
 from trizone.cluster.runtime.pace import JobSteps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import next_key
-from trizone.formats.export_lines import Records
+from trizone.formats.export_lines import RecordPage
 from trizone.router.jobs.run import JobContext, JobFailedError
 
 PAGE_BYTES: Final = 512 << 10
@@ -24,15 +24,6 @@ PAGE_ROWS: Final = 2_000
 PAUSE_S: Final = 0.05
 
 _items = msgspec.json.Decoder(list[msgspec.Raw])
-
-
-class RecordPage(NamedTuple):
-    """Records, and the position after them. `size` is in DynamoDB's bytes, and `fraction` the share read so far."""
-
-    records: Records
-    size: int
-    position: bytes
-    fraction: float
 
 
 async def scan_table(

@@ -25,7 +25,7 @@ from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
-from trizone.router.journal_calls import JournalCalls
+from trizone.router.reads.journal_calls import JournalCalls
 
 WRITES_KEPT_S: Final = 60.0
 """A table's writes are forgotten this long after the last one, so that a stuck index does not delay reads for ever."""

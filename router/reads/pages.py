@@ -9,16 +9,13 @@ from typing import Any
 
 from trizone.cluster.cost import page_cost, read_size
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.capacity import READ_UNIT_SIZE
+from trizone.dynamo.capacity import PAGE_BYTES_MAX, READ_UNIT_SIZE
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.values import Item, canonical_item
-from trizone.router.consumed import consumed_member
+from trizone.router.core.consumed import consumed_member
 from trizone.router.reads.query_range import QueryRange
 from trizone.router.reads.read_target import INVALID_START, ReadTarget
-
-PAGE_BYTES_MAX = 1 << 20
-"""DynamoDB's bytes of all rows evaluated for one answer: the row that exceeds 1 MB is the last."""
 
 HASHES = 1 << 8 * HASH_SIZE
 

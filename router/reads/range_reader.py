@@ -7,7 +7,7 @@ from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.reads.pages import Page
 
 

@@ -29,7 +29,7 @@ from trizone.dynamo.keys import (
 )
 from trizone.dynamo.table import Index, KeySchema, Table
 from trizone.dynamo.values import Item
-from trizone.router.plan import StalePlanError
+from trizone.router.core.plan import StalePlanError
 
 INVALID_START = "The provided starting key is invalid"
 

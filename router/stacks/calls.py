@@ -12,14 +12,14 @@ from typing import Any, Final, TypeVar
 
 import orjson
 
+from trizone.api.stacks.losses import TableLoss
+from trizone.api.stacks.model import StackResource
+from trizone.api.stacks.provider import AdoptionScope, DryRun, Site, Step
 from trizone.cluster.requests.call import TableLockedError
 from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.errors import ApiError, suppress_api_errors, unavailable
 from trizone.dynamo.reasons import Reason
-from trizone.router.context import RequestContext
-from trizone.router.stacks.losses import TableLoss
-from trizone.router.stacks.model import StackResource
-from trizone.router.stacks.provider import AdoptionScope, DryRun, Site, Step
+from trizone.router.core.context import RequestContext
 
 BUSY_S: Final = 600.0
 """How long one step waits for a busy table, index or replica."""

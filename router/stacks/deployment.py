@@ -14,12 +14,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from trizone.formats.templates.kinds import MAPPING, REPLICA
-from trizone.formats.templates.stack import StackTemplate
-from trizone.router.scaling.names import derived_id
-from trizone.router.stacks.calls import run_in_thread
-from trizone.router.stacks.mapping_provider import live_options, rewound_mapping
-from trizone.router.stacks.model import (
+from trizone.api.scaling.names import derived_id
+from trizone.api.stacks.mapping_provider import live_options, rewound_mapping
+from trizone.api.stacks.model import (
     REVIEW,
     TABLE_TYPES,
     Definition,
@@ -29,8 +26,7 @@ from trizone.router.stacks.model import (
     StackResource,
     is_same,
 )
-from trizone.router.stacks.operation import StackOperation, StepFailedError, summary
-from trizone.router.stacks.planning import (
+from trizone.api.stacks.planning import (
     PROVIDERS,
     Decision,
     decide,
@@ -39,9 +35,13 @@ from trizone.router.stacks.planning import (
     redefined,
     values_of,
 )
-from trizone.router.stacks.stages import IRREVERSIBLE, Stage
-from trizone.router.stacks.table_provider import FUTURE_LABEL, awaits_stream, own_table, succeeding_destination
-from trizone.router.stacks.takeover import taken_parts
+from trizone.api.stacks.stages import IRREVERSIBLE, Stage
+from trizone.api.stacks.table_provider import FUTURE_LABEL, awaits_stream, own_table, succeeding_destination
+from trizone.api.stacks.takeover import taken_parts
+from trizone.formats.templates.kinds import MAPPING, REPLICA
+from trizone.formats.templates.stack import StackTemplate
+from trizone.router.stacks.calls import run_in_thread
+from trizone.router.stacks.operation import StackOperation, StepFailedError, summary
 from trizone.router.triggers.kinesis_destinations import blocking_reason
 
 

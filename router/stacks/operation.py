@@ -13,20 +13,20 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from trizone.api.stacks.adoption import check_unowned
+from trizone.api.stacks.losses import ItemGuard, TableLoss, losses_by_deletion
+from trizone.api.stacks.model import INTERRUPTED, LEASE_S, TABLE_TYPES, PropertyError, Stack, StackResource, is_same
+from trizone.api.stacks.planning import PROVIDERS, obsolete
+from trizone.api.stacks.provider import NestedParts, Step
+from trizone.api.stacks.store import StackStore
+from trizone.api.stacks.table_provider import PROTECTED, bare, own_table, unprotect
+from trizone.api.stacks.takeover import forget_parts, taken_parts
 from trizone.cluster.runtime.tasks import start, stop
 from trizone.dynamo.errors import ApiError, resource_in_use
 from trizone.formats.templates.kinds import MAPPING
 from trizone.formats.templates.stack import StackTemplate, TemplateError
-from trizone.router.stacks.adoption import check_unowned
 from trizone.router.stacks.calls import StackCalls
-from trizone.router.stacks.losses import ItemGuard, TableLoss, losses_by_deletion
-from trizone.router.stacks.model import INTERRUPTED, LEASE_S, TABLE_TYPES, PropertyError, Stack, StackResource, is_same
 from trizone.router.stacks.other_replicas import OtherReplicas
-from trizone.router.stacks.planning import PROVIDERS, obsolete
-from trizone.router.stacks.provider import NestedParts, Step
-from trizone.router.stacks.store import StackStore
-from trizone.router.stacks.table_provider import PROTECTED, bare, own_table, unprotect
-from trizone.router.stacks.takeover import forget_parts, taken_parts
 from trizone.router.triggers.status import is_drained
 
 RENEW_S: Final = LEASE_S / 5

@@ -8,16 +8,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trizone.api.stacks import table_requests as requests
+from trizone.api.stacks.live_definition import differing, live_definition
+from trizone.api.stacks.model import Definition, StackResource
+from trizone.api.stacks.stages import Stage
+from trizone.api.stacks.table_definition import INDEXES
+from trizone.api.tables.replicas import is_replica
+from trizone.api.tables.table_description import table_arn
 from trizone.formats.templates.kinds import REPLICA
-from trizone.router.replica_calls import check_unprotected, describe_replica, invoke_in_replica
-from trizone.router.stacks import table_requests as requests
+from trizone.router.regions.replica_calls import check_unprotected, describe_replica, invoke_in_replica
 from trizone.router.stacks.calls import StackCalls
-from trizone.router.stacks.live_definition import differing, live_definition
-from trizone.router.stacks.model import Definition, StackResource
-from trizone.router.stacks.stages import Stage
-from trizone.router.stacks.table_definition import INDEXES
-from trizone.router.tables.replicas import is_replica
-from trizone.router.tables.table_description import table_arn
 
 _INSIGHTS: Final = "ContributorInsightsSpecification"
 _RECOVERY: Final = "PointInTimeRecoverySpecification"

@@ -14,20 +14,18 @@ from binascii import Error as Base64Error
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
+from trizone.api.arns import _ARN, parse_stream_arn
+from trizone.api.tables.attachments import stream_owner
+from trizone.api.tables.stream_definitions import is_readable
+from trizone.api.tables.table_description import table_arn
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
 from trizone.dynamo.table import Table, TableStream
-from trizone.router.context import RequestContext
-from trizone.router.tables.attachments import stream_owner
-from trizone.router.tables.stream_definitions import is_readable
-from trizone.router.tables.table_description import table_arn
+from trizone.router.core.context import RequestContext
 
 ITERATOR_SECONDS: Final = 15 * 60
 """How long an iterator can be used."""
 GET_RECORDS_BYTES_MAX: Final = 1 << 20
 
-_ARN = re.compile(
-    r"(arn:aws[a-z-]*:dynamodb:([^:/]+):(\d{12}):table/([a-zA-Z0-9_.-]{3,255}))/stream/(\d{4}-\d\d-\d\dT[\d:.]+)"
-)
 _SEQUENCE = re.compile(r"1(\d{20})(\d{5})")
 _NUMBER_MAX = 99_999
 _TOKEN = struct.Struct(">BQQQIQ")
@@ -65,14 +63,6 @@ def stream_arn(table: Table, stream: TableStream, region: str, account_id: str) 
 def shard_start(first: int) -> RecordPosition:
     """The StartingSequenceNumber of a shard that begins after position `first`. It is below all its records."""
     return RecordPosition(first, _NUMBER_MAX)
-
-
-def parse_stream_arn(arn: str) -> tuple[str, ...]:
-    """Region, account, table name and label. Raises `ValidationException` for an invalid stream ARN."""
-    parts = _ARN.fullmatch(arn)
-    if parts is None:
-        raise validation("Invalid StreamArn")
-    return parts.groups()[1:]
 
 
 async def find_stream(arn: str, context: RequestContext) -> tuple[Table, TableStream]:

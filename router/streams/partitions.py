@@ -14,7 +14,7 @@ from trizone.cluster.requests.call import Call, PartitionSplitError
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table, TableStream
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.streams.shard_ids import parse_shard_id
 
 

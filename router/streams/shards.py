@@ -11,7 +11,7 @@ from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table, TableStream
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.streams.identifiers import GET_RECORDS_BYTES_MAX, RecordPosition, shard_start
 from trizone.router.streams.partitions import find_partition, find_shard, lacks_stream, read_partitions
 from trizone.router.streams.shard_ids import FIRST, first_after, shard_id

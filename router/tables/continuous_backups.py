@@ -16,7 +16,7 @@ from trizone.cluster.archive.records import RecoveryWindow
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import Table
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_lookup import look_up, own_table_name
 
 DEFAULT_RECOVERY_DAYS: Final = 35

@@ -11,12 +11,12 @@ from typing import Any, Final
 
 import msgspec
 
+from trizone.api.tables.replicas import VIEW, is_replica, others, status_of, with_replica
+from trizone.api.tables.table_checks import INVALID
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.regions import made_global, replica_of
 from trizone.dynamo.table import Table
-from trizone.router.context import RequestContext
-from trizone.router.tables.replicas import VIEW, is_replica, others, status_of, with_replica
-from trizone.router.tables.table_checks import INVALID
+from trizone.router.core.context import RequestContext
 
 VERSION: Final = "2017.11.29"
 

@@ -5,11 +5,11 @@ Texts: DDB-TABLE-071, 212 and 442.
 
 from __future__ import annotations
 
+from trizone.api.tables.attachments import is_attachable, stream_label
+from trizone.api.tables.table_checks import INVALID
 from trizone.dynamo.errors import access_denied, resource_not_found, validation
 from trizone.dynamo.table import Table
-from trizone.router.context import RequestContext
-from trizone.router.tables.attachments import is_attachable, stream_label
-from trizone.router.tables.table_checks import INVALID
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_lookup import TABLE_ARN, find_table, look_up
 
 

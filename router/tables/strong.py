@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
+from trizone.api.tables import replicas
+from trizone.api.tables.update_rules import changes_in
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
 from trizone.dynamo.journals import in_state, with_journal, without_journal
 from trizone.dynamo.table import Journal, Table
-from trizone.router.context import RequestContext
-from trizone.router.tables import replicas
-from trizone.router.tables.update_rules import changes_in
+from trizone.router.core.context import RequestContext
 
 REGIONS: Final = 3
 WITNESSES: Final = "GlobalTableWitnessUpdates"

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
+from trizone.api.tables.stream_definitions import with_shard_format
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.features import Feature
 from trizone.dynamo.definition.field_rules import TABLE_RULES
 from trizone.dynamo.errors import internal, unavailable
 from trizone.dynamo.table import Table, encode_table
-from trizone.router.context import RequestContext
-from trizone.router.tables.stream_definitions import with_shard_format
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_lookup import check_idle, table_in_use
 
 ATTEMPTS_MAX = 50

@@ -7,14 +7,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from trizone.api.table_names import table_name
+from trizone.api.tables.table_checks import INVALID
 from trizone.cluster.archive.records import RESTORE
 from trizone.cluster.encryption.key_states import INACCESSIBLE
 from trizone.dynamo.definition.stored_times import is_recent
 from trizone.dynamo.errors import ApiError, access_denied, resource_in_use, table_not_found, validation
 from trizone.dynamo.table import Table
-from trizone.router.catalog import table_name
-from trizone.router.context import RequestContext
-from trizone.router.tables.table_checks import INVALID
+from trizone.router.core.context import RequestContext
 
 TABLE_ARN = re.compile(r"arn:aws[a-z-]*:dynamodb:([^:]+):(\d{12}):table/([a-zA-Z0-9_.-]{3,255})")
 

@@ -14,7 +14,7 @@ import orjson
 from trizone.cluster.cost import Cost, item_cost, write_cost
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import dump
-from trizone.router.consumed import collection, consumed
+from trizone.router.core.consumed import collection, consumed
 from trizone.router.transactions.requests import Done, Placed, Replayed, TransactionAction
 
 Kind = Literal["ReadCapacityUnits", "WriteCapacityUnits"]

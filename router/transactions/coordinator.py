@@ -31,7 +31,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, token_mismatch, transaction_in_progress, unavailable
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.transactions.invocations import find_ledger, with_unique_invocation
 from trizone.router.transactions.keep_alive import KeepAlive
 from trizone.router.transactions.requests import (

@@ -6,7 +6,7 @@ from hashlib import blake2b
 
 from trizone.cluster import ledger
 from trizone.dynamo.table import Table
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 
 
 async def with_unique_invocation(context: RequestContext) -> RequestContext:

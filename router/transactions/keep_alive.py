@@ -13,7 +13,7 @@ from trizone.cluster import ledger
 from trizone.cluster.runtime.tasks import start
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 
 PAUSE_SECONDS: Final = 0.75
 SECONDS_MAX: Final = 8.0

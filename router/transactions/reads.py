@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.transactions.requests import Part, Read, judge_reads, parts_of, throttled_reads
 
 

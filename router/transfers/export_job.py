@@ -8,12 +8,12 @@ import msgspec
 
 from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.wire import storage_pb2
+from trizone.formats.export_writer import ExportState, ExportWriter, RecordSource
 from trizone.formats.manifests import Export
 from trizone.router.backups.sources import ArchivedRecords
 from trizone.router.jobs.run import JobRun
 from trizone.router.jobs.table_scan import scan_table
 from trizone.router.transfers.buckets import output_bucket
-from trizone.router.transfers.export_writer import ExportState, ExportWriter, RecordSource
 from trizone.router.transfers.transfer import Transfer, TransferCounts
 
 

@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from trizone.api.bulk_put import BulkWrite, put_of
 from trizone.cluster.blocks.sorter import Sorter
 from trizone.cluster.objects.store import ObjectInfo, ObjectStore
 from trizone.cluster.runtime.pace import JobSteps
@@ -30,7 +31,7 @@ from trizone.dynamo.values import load
 from trizone.formats.reader import missing_library
 from trizone.formats.rows import FileRow, ReadOptions
 from trizone.formats.streams import COMPRESSED_SUFFIXES
-from trizone.router.jobs.bulk_writes import BulkWrite, nth_operation_id, put_of, write_all
+from trizone.router.jobs.bulk_writes import nth_operation_id, write_all
 from trizone.router.jobs.new_table import IndexPace, begin_round, loads_blocks
 from trizone.router.jobs.run import JobFailedError, JobRun
 from trizone.router.transfers.object_rows import ObjectRows

@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable
 from typing import Any, Final
 
+from trizone.api.tables.table_checks import INVALID
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.dynamo.errors import ApiError, access_denied, unavailable, validation
-from trizone.router.context import RequestContext
-from trizone.router.tables.table_checks import INVALID
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_lookup import TABLE_ARN, own_table_name
 from trizone.router.transfers.transfer import BULK_PUT, EXPORT, IMPORT, Transfer
 

@@ -6,6 +6,7 @@ import uuid
 from hashlib import blake2b
 from typing import Any, Final
 
+from trizone.api.tables.table_description import table_arn
 from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.features import Feature
@@ -13,8 +14,7 @@ from trizone.dynamo.errors import unavailable, validation
 from trizone.dynamo.table import Table
 from trizone.formats.manifests import transfer_id
 from trizone.formats.reader import missing_library
-from trizone.router.context import RequestContext
-from trizone.router.tables.table_description import table_arn
+from trizone.router.core.context import RequestContext
 from trizone.router.transactions.invocations import with_unique_invocation
 from trizone.router.transfers.transfer import Transfer
 

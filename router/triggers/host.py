@@ -14,6 +14,7 @@ from typing import Any, Final, Protocol
 
 from trizone.cluster.catalog.mappings import MAPPINGS
 from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults, Listing, ShardRecords
+from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import resource_not_found, unavailable
 from trizone.dynamo.table import Table, TableStream
@@ -22,12 +23,11 @@ from trizone.dynamo.triggers.cursor import FINISHED, ShardInfo
 from trizone.dynamo.triggers.failures import Failure
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.dynamo.triggers.progress import MappingProgress
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.streams.identifiers import HORIZON, RecordPosition, find_stream, place_of, sequence_number
 from trizone.router.streams.partitions import find_shard
 from trizone.router.streams.records import shown_record
 from trizone.router.streams.shards import EXPIRED, ShardPage, list_shards, read_shard
-from trizone.router.triggers.progress_table import ProgressTable
 
 SHARDS_MAX: Final = 1_000_000
 SHARDS_CACHED: Final = 10_000

@@ -17,7 +17,7 @@ from trizone.dynamo.table import KINESIS_LABEL, KinesisDestination, Table, Table
 from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, Record, RecordBatch, Returned, batches
 from trizone.dynamo.triggers.failures import Failure
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.streams.identifiers import stream_arn
 from trizone.router.streams.records import shown_record
 from trizone.router.triggers.host import SERVICE_IDENTITY, MappingHost

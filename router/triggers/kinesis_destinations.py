@@ -15,6 +15,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from trizone.cluster.consumer.backlog import first_waiting
+from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.cluster.features import Feature
 from trizone.dynamo.definition.stored_times import is_recent
 from trizone.dynamo.errors import (
@@ -26,12 +27,11 @@ from trizone.dynamo.errors import (
 from trizone.dynamo.table import KinesisDestination, Precision, Table, TableStream
 from trizone.dynamo.triggers.failures import iso_time
 from trizone.dynamo.triggers.progress import CALL_FAILED, READ_FAILED
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_lookup import check_idle, find_table
 from trizone.router.triggers.kinesis import KinesisHost, new_label
 from trizone.router.triggers.kinesis_client import STREAM_ARN, KinesisClient, KinesisError, stream_name
-from trizone.router.triggers.progress_table import ProgressTable
 
 PRECISION: Final = "ApproximateCreationDateTimePrecision"
 DESTINATIONS_LISTED: Final = 10

@@ -8,14 +8,14 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from trizone.cluster.catalog.mappings import MAPPINGS, check_room
+from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.dynamo.errors import ApiError, resource_not_found
 from trizone.dynamo.table import Table
 from trizone.dynamo.triggers.cursor import latest
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.streams.identifiers import find_stream
 from trizone.router.triggers.host import listing_of
-from trizone.router.triggers.progress_table import ProgressTable
 
 _log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ from trizone.cluster.consumer.consumer import StreamConsumer
 from trizone.cluster.consumer.ports import Host, Sink
 from trizone.cluster.consumer.term import SharedLimits
 from trizone.cluster.runtime.tasks import Tasks
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 
 WATCH_S: Final = 60.0
 

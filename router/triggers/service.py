@@ -15,7 +15,7 @@ from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S, Executor
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.errors import unavailable
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 
 if TYPE_CHECKING:
     from trizone.cluster.consumer.ports import Sink

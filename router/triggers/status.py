@@ -8,13 +8,13 @@ from typing import Final
 
 from trizone.cluster.consumer.backlog import first_waiting
 from trizone.cluster.consumer.lease import TAKEOVER_S
+from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.dynamo.definition.stored_times import is_recent
 from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.dynamo.triggers.progress import MappingProgress
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.triggers.host import MappingHost
-from trizone.router.triggers.progress_table import ProgressTable
 
 LOAD_S: Final = 2.0
 LAG_S: Final = 5.0

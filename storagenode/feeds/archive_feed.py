@@ -14,11 +14,11 @@ from typing import Final
 from trizone.cluster.archive.periods import FOREVER
 from trizone.cluster.runtime.pace import TimeShare
 from trizone.cluster.wire import storage_pb2
+from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.changes.archive_reads import SLICE_BYTES, change_slice, continues, item_slice
 from trizone.storagenode.state.changes.readers import ARCHIVE, ARCHIVE_READER, Reader
 from trizone.storagenode.state.changes.slices import has_change

@@ -35,11 +35,11 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.indexes import IndexProjection
 from trizone.dynamo.keys import next_key
 from trizone.dynamo.table import Table
+from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.feeds.feed import Feed
 from trizone.storagenode.feeds.index_feed import image_of
 from trizone.storagenode.state.changes.readers import Fill
 from trizone.storagenode.state.commands.indexes import encode_touch
-from trizone.storagenode.storage.errors import DAMAGE, StoreError
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
 
 ITEMS_MIN = 1024

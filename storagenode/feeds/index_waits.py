@@ -6,8 +6,8 @@ import asyncio
 from typing import NamedTuple
 
 from trizone.cluster.wire import storage_pb2
+from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.index_feed import IndexFeed
-from trizone.storagenode.requests import Responder
 
 
 class _Wait(NamedTuple):

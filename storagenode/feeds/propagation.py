@@ -26,13 +26,13 @@ from trizone.dynamo.codec import verify
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.indexes import projection_of
 from trizone.dynamo.keys import next_key
+from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.block_fill import BlockFill, BlockFills
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.index_feed import FedBatch, Images, IndexFeed, images_of
 from trizone.storagenode.feeds.index_waits import IndexWaits
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.changes.readers import INDEX, Fill, Reader, index_reader
 from trizone.storagenode.state.changes.slices import ChangeSlice
 from trizone.storagenode.state.commands.indexes import encode_touch

@@ -25,6 +25,7 @@ from typing import Final
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.runtime.pace import TimeShare
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.feeds.backfill import Backfill
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.parent_wait import ParentWait
@@ -32,7 +33,6 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import NO_READERS, ChangeReaders, Fill
 from trizone.storagenode.state.changes.slices import has_change, read_changes
 from trizone.storagenode.state.commands.indexes import encode_read
-from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS
 
 TICK_INTERVAL_S: Final = 5.0

@@ -11,9 +11,9 @@ from trizone.cluster.runtime.clock import Clock, knows_time
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.regions import region_of
 from trizone.dynamo.table import Table
+from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.feed import Feed
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.changes import regional_reads as reads
 from trizone.storagenode.state.changes.readers import Fill, Reader
 from trizone.storagenode.state.changes.slices import ChangeSlice

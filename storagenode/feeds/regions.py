@@ -14,11 +14,11 @@ from trizone.cluster.runtime.clock import Clock, Trust
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import OWN, RETURNED, is_global, receiving_regions
+from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.feeds.region_feed import RegionFeed
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.changes import regional_reads as reads
 from trizone.storagenode.state.changes.readers import REGION, region_reader
 from trizone.storagenode.state.commands.regions import encode_clock, encode_tombstones

@@ -10,6 +10,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.dynamo.table import TableStream
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.stream_ranges import StreamRange
 from trizone.storagenode.state.changes.stream_shards import (
@@ -22,7 +23,6 @@ from trizone.storagenode.state.changes.stream_shards import (
 )
 from trizone.storagenode.state.changes.streams import has_changes, place_of_time
 from trizone.storagenode.state.clock_history import is_future
-from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.store import Store
 
 CHECKS_PER_LIFETIME = 4

@@ -13,8 +13,8 @@ These invariants are asserted, so that a bug stops the node before it damages th
 - An entry is trimmed only if a durable snapshot covers it.
 """
 
+from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt, LogError, LogFull, LogTrimmed
 from trizone.storagenode.log.batch import Batch
-from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogError, LogFull, LogTrimmed
 from trizone.storagenode.log.node_log import NodeLog, Recovered, RecoveredReplica
 from trizone.storagenode.log.records import frame_entries, parse_entries
 

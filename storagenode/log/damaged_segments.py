@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 
-from trizone.storagenode.log.errors import LogCorrupt
+from trizone.storagenode.core.log_errors import LogCorrupt
 
 _log = logging.getLogger(__name__)
 

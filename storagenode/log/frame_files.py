@@ -9,8 +9,8 @@ from functools import lru_cache
 from typing import Final
 
 from trizone.cluster.runtime.disk import FULL_ERRORS
+from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt, LogFull, LogTrimmed, LogUnreadable
 from trizone.storagenode.log.batch import Batch
-from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogFull, LogTrimmed, LogUnreadable
 from trizone.storagenode.log.frames import (
     BLOCK,
     FRAME_HEADER_BYTES,

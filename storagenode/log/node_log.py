@@ -17,9 +17,9 @@ from typing import Final
 from trizone.cluster.runtime.disk import Disk
 from trizone.replication.effects import HardState
 from trizone.replication.messages import Entry
+from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log import records
 from trizone.storagenode.log.batch import NOT_WRITTEN, Batch, FlushQueue
-from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.frame_files import FrameFiles
 from trizone.storagenode.log.frames import BLOCK, FRAME_HEADER_BYTES
 from trizone.storagenode.log.index import LocalReplica, is_consecutive, location, segment_and_offset

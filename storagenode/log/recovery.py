@@ -21,7 +21,7 @@ import struct
 from array import array
 from dataclasses import dataclass, field
 
-from trizone.storagenode.log.errors import LogCorrupt
+from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.log.frames import (
     BLOCK,
     FRAME_HEADER_BYTES,

@@ -10,8 +10,8 @@ from itertools import accumulate
 from operator import attrgetter
 
 from trizone.replication.messages import Entry
+from trizone.storagenode.core.store_errors import DAMAGE, StoreFull
 from trizone.storagenode.state.commands.blocks import is_block
-from trizone.storagenode.storage.errors import DAMAGE, StoreFull
 from trizone.storagenode.storage.store import Store
 
 SMALL_ENTRIES, SMALL_BYTES = 128, 128 << 10

@@ -12,13 +12,13 @@ from trizone.cluster.settings import StorageNodeSettings
 from trizone.dynamo.table import TableKeys, decode_table
 from trizone.replication.messages import Message
 from trizone.storagenode.capacity.meters import Meters
-from trizone.storagenode.health_file import HealthFile
-from trizone.storagenode.identity import DowngradeGuard
-from trizone.storagenode.log.errors import LogCorrupt
+from trizone.storagenode.core.identity import DowngradeGuard
+from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.health import Damage
+from trizone.storagenode.replicas.health_file import HealthFile
 from trizone.storagenode.replicas.node_keys import NodeKeys
 from trizone.storagenode.replicas.vitals import NodeVitals
 from trizone.storagenode.space.disk_space import DiskSpace

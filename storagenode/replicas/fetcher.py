@@ -7,8 +7,8 @@ import logging
 
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.replication.effects import Fetch
+from trizone.storagenode.core.log_errors import LogCorrupt, LogError, LogTrimmed
 from trizone.storagenode.log.damaged_segments import DamagedSegments
-from trizone.storagenode.log.errors import LogCorrupt, LogError, LogTrimmed
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.health import Blocked
 from trizone.storagenode.replicas.hosted import HostedReplica

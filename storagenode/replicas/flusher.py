@@ -20,8 +20,8 @@ from trizone.cluster.monitoring.histogram import Histogram
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.waiting import wait_at_most
+from trizone.storagenode.core.log_errors import LogFull
 from trizone.storagenode.log.batch import Batch
-from trizone.storagenode.log.errors import LogFull
 from trizone.storagenode.log.node_log import NodeLog
 
 DISK_FULL_RETRY_INTERVAL_S = 0.5

@@ -20,7 +20,8 @@ from trizone.replication.effects import NOTHING, Effects
 from trizone.replication.messages import Append, AppendReply, Entry, Message, VoteRequest
 from trizone.replication.node.freshness import Freshness
 from trizone.replication.replica import Replica
-from trizone.storagenode.log.errors import LogContradicted, LogCorrupt, LogTrimmed
+from trizone.storagenode.core.log_errors import LogContradicted, LogCorrupt, LogTrimmed
+from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreFull, StoreLocked
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.health import WHOLE, Damage, Event, Reached, Rebuilt, ReplicaHealth, step
@@ -34,7 +35,6 @@ from trizone.storagenode.state.locked import LockedMachine, committed_seal
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import IdReader
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.errors import DAMAGE, StoreBroken, StoreFull, StoreLocked
 from trizone.storagenode.storage.store import Store
 
 Refusal = common_pb2.Refusal

@@ -11,7 +11,7 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.storagenode.identity import DowngradeGuard, Identity
+from trizone.storagenode.core.identity import DowngradeGuard, Identity
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.log.reader import EntryReader

@@ -36,7 +36,7 @@ from trizone.replication.messages import AppendReply, Message, VoteReply, is_bin
 from trizone.replication.node.pacing import Lateness
 from trizone.replication.roll_call import RollCall
 from trizone.replication.timing import Timing
-from trizone.storagenode.identity import Identity
+from trizone.storagenode.core.identity import Identity
 from trizone.storagenode.replicas.appends import append_from_wire
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.fetcher import EntryFetcher

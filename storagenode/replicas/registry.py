@@ -24,9 +24,14 @@ from trizone.replication.log import LogSummary
 from trizone.replication.membership import UNKNOWN, Membership
 from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
-from trizone.storagenode.log.errors import LogBroken, LogCorrupt
+from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
+from trizone.storagenode.core.store_errors import DAMAGE, StoreFull, is_of_system, is_out_of_space
 from trizone.storagenode.log.node_log import RecoveredReplica
-from trizone.storagenode.replica_orders import (
+from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
+from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.orders import (
     InitialState,
     first_hard_state,
     founders,
@@ -34,16 +39,11 @@ from trizone.storagenode.replica_orders import (
     is_log_only,
     is_to_go,
 )
-from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
-from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
-from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.start import StoreStarter
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
-from trizone.storagenode.storage.errors import DAMAGE, StoreFull, is_of_system, is_out_of_space
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.snapshot_recovery import (
     founding_membership,

@@ -6,10 +6,10 @@ import asyncio
 from typing import Final
 
 from trizone.cluster.runtime.clock import Clock
+from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.space.disk_space import DiskSpace
-from trizone.storagenode.storage.errors import StoreBroken, StoreFull
 
 YOUNG_SECONDS: Final = 2.0
 """Longer than most tests use a table. Until then a drop leaves no trash, and a restart applies the whole log."""

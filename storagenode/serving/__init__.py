@@ -1,7 +1,7 @@
 """Serves the requests of routers, replicators and other nodes from this node's replicas.
 
-Start with `dispatch.py`. It takes each request from a stream (`storagenode/requests.py`), checks it (`refusals.py`),
-and passes it to `reads.py` or `writes.py`. Work that cannot finish at once waits in `backlog.py`.
+Start with `dispatch.py`. It takes each request from a stream (`storagenode/connections/router_connection.py`), checks
+it (`refusals.py`), and passes it to `reads.py` or `writes.py`. Work that cannot finish at once waits in `backlog.py`.
 
 Invariants:
 

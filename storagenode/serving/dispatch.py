@@ -16,11 +16,12 @@ from trizone.cluster.requests.kinds import BY_TYPE, kind_of
 from trizone.cluster.requests.older_writes import requests_of
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.storagenode.connections.backlog import QueuedRequest
+from trizone.storagenode.connections.load import ServingLoad
+from trizone.storagenode.connections.router_connection import Responder, RouterConnection
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import Replicas
-from trizone.storagenode.requests import Responder, RouterConnection
-from trizone.storagenode.serving.backlog import QueuedRequest
-from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.parts import responder_for_part
 from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.refusals import (
@@ -32,7 +33,6 @@ from trizone.storagenode.serving.refusals import (
 )
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.space.disk_space import DiskSpace
-from trizone.storagenode.storage.errors import DAMAGE
 
 REQUEST_BYTES = 1 << 10
 """The memory that a waiting request takes besides its share of the message."""

@@ -6,9 +6,9 @@ from typing import Final
 
 from trizone.cluster.features import Feature
 from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.requests import Responder
 
 STALE_AFTER_S: Final = 2.0
 """Longer than an election, during which followers go on serving."""

@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.replicas.pending_answers import WriteResult
-from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.writes.results import result_at
 
 Defer: TypeAlias = Callable[[Responder], None]

@@ -16,21 +16,21 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import read_units, transactional_read_units
 from trizone.dynamo.errors import validation
 from trizone.dynamo.keys import HASH_SIZE
+from trizone.storagenode.connections.backlog import QueuedRequest
+from trizone.storagenode.connections.load import ServingLoad
+from trizone.storagenode.connections.router_connection import Responder
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.requests import Responder
-from trizone.storagenode.serving.backlog import QueuedRequest
 from trizone.storagenode.serving.eventual_reads import EventualReads
-from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.refusals import DEADLINE, handle_damage, refuse_after_split
 from trizone.storagenode.serving.stream_waits import StreamWaits, finds_nothing
 from trizone.storagenode.serving.vector_searches import SearchRun, VectorSearches
 from trizone.storagenode.serving.verified_scans import VerifiedScans
 from trizone.storagenode.state.changes import streams
 from trizone.storagenode.state.query import PartitionPage, reply_of
-from trizone.storagenode.storage.errors import DAMAGE
 
 REGION_KINDS = frozenset({"read_changes", "read_region", "drop_tombstones", "digest", "read_range"})
 """The request kinds that replicators send."""

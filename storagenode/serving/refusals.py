@@ -10,9 +10,9 @@ from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.errors import corrupt
+from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.addressing import range_refusal
 
 Refusal = common_pb2.Refusal

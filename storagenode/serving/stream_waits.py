@@ -13,11 +13,11 @@ from typing import Final
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
+from trizone.storagenode.connections.router_connection import Responder
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.refusals import handle_damage
 from trizone.storagenode.state.changes import streams
-from trizone.storagenode.storage.errors import DAMAGE
 
 WAIT_SECONDS_MAX: Final = 10.0
 WAITS_MAX: Final = 10_000

@@ -22,9 +22,9 @@ from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import internal, overloaded
+from trizone.storagenode.connections.backlog import QueuedRequest
+from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.requests import Responder
-from trizone.storagenode.serving.backlog import QueuedRequest
 from trizone.storagenode.state.partition import PartitionMachine
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from typing import Final
 
 from trizone.cluster.runtime.pace import TimeShare
 from trizone.cluster.wire import storage_pb2
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
 
 SCANS_MAX: Final = 256

@@ -13,19 +13,19 @@ from trizone.cluster.failures import failure_of
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import reply_trimmed
+from trizone.storagenode.connections.router_connection import Responder
+from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
+from trizone.storagenode.core.store_errors import StoreError
 from trizone.storagenode.impairment.space_pressure import Pressure
-from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
-from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.parts import Defer, responder_for_part
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.encrypted import decrypt_payload
 from trizone.storagenode.state.partition import Propose, Repeat
 from trizone.storagenode.state.writes.deduplication import reply_from
-from trizone.storagenode.storage.errors import StoreError
 from trizone.storagenode.upkeep.rewinding import Rewinding
 
 ENTRY_BYTES = 512

@@ -19,7 +19,8 @@ from typing import Final
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.runtime.tasks import read_ahead
-from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
+from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
+from trizone.storagenode.core.store_errors import DAMAGE, StoreLocked, is_of_system
 from trizone.storagenode.replicas.health import WHOLE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -29,7 +30,6 @@ from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import DAMAGE, StoreLocked, is_of_system
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotReader, SnapshotWriter

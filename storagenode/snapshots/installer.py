@@ -28,6 +28,7 @@ from typing import Final
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import replication_pb2
 from trizone.dynamo.backoff import Backoff
+from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
@@ -36,7 +37,6 @@ from trizone.storagenode.replicas.replacing.sources import Offers, choose_source
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
-from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest, encode_manifest
 from trizone.storagenode.storage.store import Staged, StoreError

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.storagenode.storage.errors import DAMAGE, ReadInterrupted, is_of_system
+from trizone.storagenode.core.store_errors import DAMAGE, ReadInterrupted, is_of_system
 from trizone.storagenode.storage.integrity.verification import require_intact
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Store, StoreError

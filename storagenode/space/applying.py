@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from trizone.replication.messages import Entry
+from trizone.storagenode.core.store_errors import StoreFull
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.storage.errors import StoreFull
 
 
 def apply_entries(partition: PartitionMachine, entries: Sequence[Entry], space: DiskSpace, *, leads: bool) -> None:

@@ -13,7 +13,7 @@ from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.runtime.disk import Disk, Volume
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.storagenode.storage.errors import is_out_of_space
+from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.storage.store import Stores
 
 AMPLE_BYTES: Final = 1 << 30

@@ -11,9 +11,9 @@ from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.key_range import KeyRange, Split
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
-from trizone.storagenode.replica_orders import FIRST_VERSION
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.orders import FIRST_VERSION
 from trizone.storagenode.replicas.registry import ChildLog, Replicas
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement

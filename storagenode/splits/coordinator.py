@@ -14,6 +14,7 @@ from trizone.cluster.wire.node_pb2 import SplitReport
 from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.replication.quorum import is_majority
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.splits.children import SplitPlan
@@ -22,7 +23,6 @@ from trizone.storagenode.splits.live_copy import is_intact
 from trizone.storagenode.splits.members import MemberCalls
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.state.lineage import Founder, SealCommand, encode_seal
-from trizone.storagenode.storage.errors import DAMAGE
 
 POLL_SECONDS: Final = 0.05
 WAIT_SECONDS: Final = 0.5

@@ -16,6 +16,7 @@ from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.dynamo.codec import CorruptItem
+from trizone.storagenode.core.store_errors import StoreError, StoreFull
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, has_room
@@ -25,7 +26,6 @@ from trizone.storagenode.splits.live_copy import LiveCopy, SourceReplaced, is_in
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.state.lineage import SealCommand
 from trizone.storagenode.state.locked import committed_seal
-from trizone.storagenode.storage.errors import StoreError, StoreFull
 from trizone.storagenode.storage.range_copy import SourceDamaged
 
 ABANDONED_SECONDS: Final = 10.0

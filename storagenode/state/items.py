@@ -13,6 +13,7 @@ from trizone.dynamo.errors import ApiError, item_collection_too_large, transacti
 from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.state.clock_history import stamped_above
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.indexes import Indexed, IndexEntries, LocalIndexes, vector_write_bytes, write_units
@@ -23,7 +24,6 @@ from trizone.storagenode.state.writes.item_collections import ItemCollections
 from trizone.storagenode.state.writes.metering import CONDITION_FAILED, UNMETERED
 from trizone.storagenode.state.writes.results import Write
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.store import StoreRows
 
 _MISSING = OldItem(None, 0)

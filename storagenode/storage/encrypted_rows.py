@@ -19,8 +19,8 @@ import msgspec
 from trizone.cluster.encryption.envelope import OVERHEAD_BYTES, EnvelopeError, TableCipher
 from trizone.dynamo import codec
 from trizone.dynamo.table import Table, TableKeys
+from trizone.storagenode.core.store_errors import StoreBroken, StoreLocked
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import StoreBroken, StoreLocked
 
 ENCRYPTED_KINDS: Final = frozenset(layout.ITEM + layout.LOCAL_INDEX + layout.CHANGE + layout.PENDING + layout.TOKEN)
 """The other rows hold only row keys, numbers and the table's definition."""

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from trizone.dynamo.checksum import crc32
-from trizone.storagenode.storage.errors import StoreBroken
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage.write_batch import Applied, IndexCount, OperationIdRow, WriteBatch
 
 META: Final = b"\x01"

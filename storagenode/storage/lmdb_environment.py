@@ -18,10 +18,10 @@ import lmdb
 
 from trizone.cluster.runtime.allocator import separate_mappings
 from trizone.cluster.runtime.disk import Disk
+from trizone.storagenode.core.store_errors import StoreFull
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, META_PAGES
-from trizone.storagenode.storage.errors import StoreFull
 from trizone.storagenode.storage.integrity.verified_reads import Transaction, Verify, require_absent
 from trizone.storagenode.storage.lmdb_copy import LmdbCopy, write_packed
 from trizone.storagenode.storage.map_size import GROWTH, has_address_space, wanted_map_bytes

@@ -8,9 +8,9 @@ from collections.abc import Callable
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
 from trizone.cluster.runtime.lmdb_structure import structural_damage
+from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.storage.begun_stores import BegunStores
 from trizone.storagenode.storage.checkpoints.record import remove_record, roll_back
-from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.lmdb_restoration import RESTORED_FILE, LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.trash import Trash

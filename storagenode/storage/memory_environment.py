@@ -13,9 +13,9 @@ from typing import Any, Final, TypeVar
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
+from trizone.storagenode.core.store_errors import StoreBroken, StoreError, StoreFull, is_out_of_space
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
-from trizone.storagenode.storage.errors import StoreBroken, StoreError, StoreFull, is_out_of_space
 from trizone.storagenode.storage.integrity.verified_reads import Verify
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.store import Space

@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 
 from trizone.cluster.key_range import KeyRange
 from trizone.dynamo import codec
+from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import DAMAGE, StoreError
 from trizone.storagenode.storage.row_sums import MODULUS, is_summed, row_hash, verify_row
 from trizone.storagenode.storage.store import Applied, IndexCount, Store, WriteBatch
 

@@ -21,9 +21,9 @@ from weakref import WeakSet
 
 from trizone.dynamo import codec
 from trizone.dynamo.change import decode_change
+from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys, record_in
-from trizone.storagenode.storage.errors import DAMAGE, StoreBroken
 
 _PERSON: Final = b"trizone rows 1"
 """BLAKE2b's personalisation: these hashes are like no others. The number is the version of what is hashed."""

@@ -19,7 +19,7 @@ from typing import Final
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.files import read_file, replace_file
 from trizone.dynamo.checksum import crc32
-from trizone.storagenode.storage.errors import is_out_of_space
+from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest, encode_manifest
 from trizone.storagenode.storage.store import SYNC_BYTES, StoreError
 

@@ -6,9 +6,9 @@ import logging
 
 from trizone.replication.log import LogSummary
 from trizone.replication.membership import UNKNOWN, Membership
-from trizone.storagenode.log.errors import LogBroken, LogCorrupt
+from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
+from trizone.storagenode.core.store_errors import is_of_system, is_out_of_space
 from trizone.storagenode.log.node_log import RecoveredReplica
-from trizone.storagenode.storage.errors import is_of_system, is_out_of_space
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder
 

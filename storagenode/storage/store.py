@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from typing import Final, NamedTuple, Protocol
 
+from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken, StoreError, StoreFull
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
-from trizone.storagenode.storage.errors import ReadInterrupted, StoreBroken, StoreError, StoreFull
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.write_batch import EMPTY, SCHEMA, Applied, IndexCount, OperationIdRow, WriteBatch
 

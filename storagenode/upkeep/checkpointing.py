@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
-from trizone.storagenode.storage.errors import StoreBroken, StoreFull
 from trizone.storagenode.storage.stop_files import discard_unsynced
 
 CHECK_INTERVAL_S: Final = 0.2

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.key_range import ALL_KEYS
+from trizone.storagenode.core.store_errors import StoreError, StoreFull, is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
@@ -20,7 +21,6 @@ from trizone.storagenode.replicas.replacing.replacer import Replacement, has_roo
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy, SourceReplaced, is_intact
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import StoreError, StoreFull, is_out_of_space
 from trizone.storagenode.storage.range_copy import SourceDamaged
 from trizone.storagenode.storage.store import Staged, WriteBatch
 

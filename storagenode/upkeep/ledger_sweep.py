@@ -21,9 +21,9 @@ from trizone.cluster.settlement import SettlementCaller, finish
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import next_key
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.clock_history import ClockHistory
-from trizone.storagenode.storage.errors import DAMAGE
 
 SLICE_ROWS = 256
 """Ledger rows scanned per sweep."""

@@ -7,9 +7,9 @@ import asyncio
 from trizone.cluster.blocks.store_checks import ANSWER_AFTER_S
 from trizone.cluster.runtime.pace import JobSteps, TimeShare
 from trizone.cluster.wire import node_pb2
+from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.storage.errors import DAMAGE, StoreError
 from trizone.storagenode.storage.integrity.verification import STEP_ROWS, Verification
 from trizone.storagenode.upkeep.scrub import may_be_checked
 

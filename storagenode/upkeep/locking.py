@@ -10,12 +10,12 @@ import logging
 from typing import Final
 
 from trizone.cluster.runtime.waiting import wait_at_most
+from trizone.storagenode.core.store_errors import DAMAGE, StoreFull, StoreLocked
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.state.locked import LockedMachine
-from trizone.storagenode.storage.errors import DAMAGE, StoreFull, StoreLocked
 
 CHECK_SECONDS: Final = 0.25
 """The pause between looks while a replica is locked, and how long a leader waits for keys before it hands over."""

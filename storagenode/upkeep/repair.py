@@ -16,7 +16,8 @@ from functools import partial
 from typing import Final
 
 from trizone.dynamo.backoff import Backoff
-from trizone.storagenode.log.errors import LogCorrupt, LogError, LogUnreadable
+from trizone.storagenode.core.log_errors import LogCorrupt, LogError, LogUnreadable
+from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.replicas.health import Blocked, Damage, Found, HealthState, NoSource
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -27,7 +28,6 @@ from trizone.storagenode.replicas.replacing.state import StorePhase
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import FetchOutcome, Installer
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
-from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
 from trizone.storagenode.storage.store import Staged, StoreError
 

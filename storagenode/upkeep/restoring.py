@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
+from trizone.storagenode.core.store_errors import StoreError, is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
@@ -15,7 +16,6 @@ from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, NoRoom
 from trizone.storagenode.replicas.replacing.sources import Offers, choose_sources
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
-from trizone.storagenode.storage.errors import StoreError, is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot
 from trizone.storagenode.storage.snapshot_recovery import log_lost_state, reject_snapshot
 

@@ -16,13 +16,13 @@ from typing import Final
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.wire import replication_pb2
-from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
+from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
+from trizone.storagenode.core.store_errors import DAMAGE, StoreLocked
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
 from trizone.storagenode.state.row_agreement import judge
-from trizone.storagenode.storage.errors import DAMAGE, StoreLocked
 from trizone.storagenode.storage.integrity.verification import require_intact
 from trizone.storagenode.storage.store import StoreBroken
 from trizone.storagenode.upkeep.repair import Repairs

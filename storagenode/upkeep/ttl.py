@@ -14,10 +14,10 @@ from typing import Final
 
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.dynamo.codec import header_of, stamp_milliseconds
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.expiry import row_keys
-from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.integrity.verification import Verification
 
 BATCH_ROWS: Final = 100

@@ -21,10 +21,10 @@ from trizone.cluster.runtime.files import read_file
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
 from trizone.replication.messages import MEMBERSHIP, Entry
-from trizone.storagenode.health_file import load_healths, save_healths
-from trizone.storagenode.identity import FILE_NAME, Identity
+from trizone.storagenode.core.identity import FILE_NAME, Identity
 from trizone.storagenode.log.node_log import NodeLog, RecoveredReplica
 from trizone.storagenode.log.segments import has_log
+from trizone.storagenode.replicas.health_file import load_healths, save_healths
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary

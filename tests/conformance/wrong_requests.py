@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from trizone.router.shapes.model import model
+from trizone.api.shapes.model import model
 
 Json: TypeAlias = Any
 

@@ -18,6 +18,7 @@ from tests.support.fakes.gateway import HTTP_WORDS, NoNodes, Unchangeable, gatew
 from tests.support.fakes.router_http import Client
 from tests.support.key_decoding import decode_ordered, decode_range
 from tests.support.operations import BUILT
+from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.dynamo import keys, number
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.compile import compile_expressions
@@ -25,7 +26,6 @@ from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.projection import project
 from trizone.dynamo.expressions.update import apply_update
 from trizone.dynamo.values import canonical_item, dump, load
-from trizone.router.http.messages import HttpRequest, HttpResponse
 
 ANSWER_SECONDS_MAX = 5
 

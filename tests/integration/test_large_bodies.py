@@ -15,8 +15,8 @@ from urllib.parse import urlsplit
 import pytest
 
 from bench.harness.server import running_cluster
+from trizone.api.http.server import BODY_MAX
 from trizone.router.apis.registry import APIS
-from trizone.router.http.server import BODY_MAX
 
 pytestmark = pytest.mark.slow
 

@@ -27,8 +27,8 @@ RESTARTING = {
     "cluster.clients.catalog.CatalogClient._follow": "catalog_watch",
     "cluster.faults.agent.FaultAgent._watch": "fault_agent",
     "autoadmin.catalog_sender.CatalogSender.run": "catalog_push",
-    "storagenode.admin_session.AdminSession._report": "report",
-    "storagenode.admin_session.AdminSession._tick": "report_timer",
+    "storagenode.control.admin_session.AdminSession._report": "report",
+    "storagenode.control.admin_session.AdminSession._tick": "report_timer",
 }
 OF_AUTO_ADMIN = (
     "autoadmin.executor.Control.run",

@@ -1,8 +1,8 @@
 """The router's operations by name."""
 
-from trizone.router.access.permissions import Arns
-from trizone.router.api import operations_by_name
+from trizone.api.arns import Arns
 from trizone.router.apis.registry import APIS
+from trizone.router.core.api import operations_by_name
 
 OPERATIONS = operations_by_name(APIS)
 BUILT = sorted(name for name, each in OPERATIONS.items() if not each.api.prefix)

@@ -6,7 +6,7 @@ import re
 
 from tests.support.operations import BUILT
 from tests.support.sources import ROOT
-from trizone.router.shapes.model import model
+from trizone.api.shapes.model import model
 
 PAGE = (ROOT / "docs/using/compatibility.md").read_text(encoding="utf-8")
 SECTIONS = re.findall(r"^### DynamoDB.*: (\d+)\n\n([^.]*)\.", PAGE, re.MULTILINE)

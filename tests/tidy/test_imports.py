@@ -20,29 +20,49 @@ MAY_IMPORT = {
     "dynamo": {"isal", "msgspec", "orjson"},
     "replication": {"msgspec"},
     "cluster": {*BASE, *LIBRARIES, "cryptography", "grpc", "httptools", "isal", "lmdb", "obstore", "uvloop"},
-    "formats": {"dynamo", "cluster", "amazon", "backports", "compression", "isal", "msgspec", "openpyxl", "orjson"},
-    "templates": {"yaml"},
-    "router": {"dynamo", "cluster", "formats", "templates", *LIBRARIES, "httptools", "isal", "lark", "uvloop"},
+    "formats": {
+        "dynamo",
+        "cluster",
+        "amazon",
+        "backports",
+        "compression",
+        "isal",
+        "msgspec",
+        "openpyxl",
+        "orjson",
+        "yaml",
+    },
+    "api": {"dynamo", "cluster", "formats", *LIBRARIES, "httptools", "isal", "lark"},
+    "router": {"dynamo", "cluster", "formats", "api", *LIBRARIES, "uvloop"},
     "storagenode": {*BASE, *LIBRARIES, "backports", "compression", "lmdb", "numpy"},
     "autoadmin": {*BASE, *LIBRARIES, "lmdb"},
     "replicator": {*BASE, *LIBRARIES},
     "trizone": {
         *(*BASE, *SERVICES, *LIBRARIES, "formats", "cryptography", "boto3", "botocore", "pytest", "uvloop"),
-        *("_pytest", "templates", "fastapi", "nicegui", "shtab", "starlette", "uvicorn"),
+        *("_pytest", "api", "fastapi", "nicegui", "shtab", "starlette", "uvicorn"),
     },
 }
 
-# A package's folders, lowest first. Each may import only earlier ones, and the modules at the top of its package.
+# A package's folders, lowest first. Each may import only earlier ones.
 LAYERS = {
-    "cluster": "wire system runtime catalog security objects net encryption archive timekeeping clients monitoring "
-    "faults requests blocks consumer",
-    "router": "jobs partiql reads tables transactions streams scaling backups http shapes transfers items access "
+    "trizone": "dynamo replication cluster formats api router storagenode autoadmin replicator "
+    "toolkit cache data_tools operator_tools testing scenario console cli",
+    "trizone.cluster": "wire system runtime catalog security objects net encryption archive timekeeping clients "
+    "monitoring faults requests blocks consumer",
+    "trizone.api": "http shapes partiql tables scaling stacks",
+    "trizone.router": "core queueing jobs reads tables transactions streams backups transfers items access regions "
     "triggers stacks apis admin faults",
-    "storagenode": "log storage state vectors capacity space replicas impairment snapshots splits upkeep feeds serving",
-    "autoadmin": "catalog consensus plans admission archive calls splits",
-    "trizone": "local container client loading backup cache handlers launcher check suites single_process "
-    "scenario design backfill support_bundle console cli",
+    "trizone.storagenode": "core log storage state connections vectors capacity space replicas impairment snapshots "
+    "splits upkeep feeds serving control",
+    "trizone.autoadmin": "catalog consensus plans admission archive calls splits",
+    "trizone.toolkit": "terminal local client",
+    "trizone.data_tools": "loading design backfill",
+    "trizone.operator_tools": "container backup launcher support_bundle",
+    "trizone.testing": "handlers embedded redirect server check",
 }
+# In these, the modules beside the folders wire them together, and are the highest layer. Elsewhere they are shared.
+WIRED_AT_THE_TOP = ("trizone.router", "trizone.storagenode", "trizone.testing")
+ROUTER_INTERFACE = {"__main__", "embedding", "introspection"}
 
 # Libraries that may be named in these files only.
 ONLY_IN = {
@@ -61,18 +81,18 @@ ONLY_IN = {
         "trizone/cluster/security/tls.py",
         "trizone/toolkit/local/certificates.py",
     ),
-    "lark": tuple(f"router/partiql/{name}.py" for name in ("build", "faults", "grammar", "terms")),
+    "lark": tuple(f"trizone/api/partiql/{name}.py" for name in ("build", "faults", "grammar", "terms")),
     "numpy": tuple(f"storagenode/vectors/{name}.py" for name in ("blocks", "results", "scoring")),
     "obstore": ("trizone/cluster/objects/s3.py",),
     "amazon": ("trizone/formats/ion_parser.py", "trizone/formats/ion_rows.py", "trizone/formats/ion_symbols.py"),
     "openpyxl": ("trizone/formats/sheets/workbooks.py", "trizone/formats/sheets/workbook_parts.py"),
-    "httptools": ("router/http/connection.py", "trizone/cluster/net/http_client.py"),
+    "httptools": ("trizone/api/http/connection.py", "trizone/cluster/net/http_client.py"),
     "isal": (
         "trizone/cluster/archive/encoding.py",
         "trizone/dynamo/checksum.py",
-        "router/http/content_coding.py",
+        "trizone/api/http/content_coding.py",
         "trizone/formats/streams.py",
-        "router/transfers/export_writer.py",
+        "trizone/formats/export_writer.py",
     ),
     "yaml": ("trizone/formats/templates/document.py",),
     "boto3": ("trizone/in_process.py", "trizone/suite.py"),
@@ -90,19 +110,22 @@ PURE = {
     "autoadmin/catalog": "",
     "autoadmin/plans": "",
     "autoadmin/splits": "service",
-    "router/access": "credentials credentials_file guard key_permissions",
-    "router/http": "connection request_queue server",
+    "router/access": "guard key_permissions",
+    "trizone/api/http": "connection server",
+    "trizone/api/tables": "",
+    "router/queueing": "request_queue",
     "router/items": "",
-    "router/partiql": "",
-    "router/reads": "index_catch_up index_wait",
-    "router/shapes": "",
+    "trizone/api/partiql": "",
+    "router/reads": "index_catch_up index_wait journal_calls",
+    "trizone/api/shapes": "",
     "router/streams": "",
     "router/tables": "",
     "router/transactions": "coordinator keep_alive",
     "storagenode/capacity": "reporter",
     "storagenode/state": "",
     "storagenode/vectors": "",
-    "trizone/testing/check": "session",
+    "trizone/testing/check": "session call_sites checked_program monitor observed_cluster origins pytest_check "
+    "results watchdog",
     "trizone/cluster/archive": "folder keys",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "detours executor fan_out lane pushed_catalog",
@@ -161,14 +184,36 @@ def test_a_package_imports_only_what_its_row_allows(package: str) -> None:
 
 @pytest.mark.parametrize("package", LAYERS)
 def test_a_folder_imports_only_lower_folders(package: str) -> None:
-    layers, upward = LAYERS[package].split(), []
+    layers = LAYERS[package].split()
+    upward = []
     for path in python_files(*PACKAGES):
-        own, folder = _place(module_of(path))
-        if own == package and f"/{folder}/" in path:
-            assert folder in layers, "Give the folder a place in LAYERS."
-            higher = {(package, each) for each in layers[layers.index(folder) + 1 :]}
-            upward += [(path, name) for name in imported_modules(tree(path)) if _place(name) in higher]
+        folder = _part_below(package, module_of(path))
+        if not folder or f"/{folder}/" not in f"/{path}":
+            continue
+        assert folder in layers, "Give the folder a place in LAYERS."
+        imported = {_part_below(package, name) for name in imported_modules(tree(path))} - {""}
+        if package not in WIRED_AT_THE_TOP:
+            imported &= set(layers)
+        upward += [(path, name) for name in imported - set(layers[: layers.index(folder) + 1])]
     assert not upward
+
+
+def _part_below(package: str, module: str) -> str:
+    """Return the name of the package's folder or file that holds the module, or "" if it lies elsewhere."""
+    if not module.startswith(f"{package}."):
+        return ""
+    return module.removeprefix(f"{package}.").partition(".")[0]
+
+
+def test_tools_import_only_the_routers_interface() -> None:
+    imports = [(path, name) for path in python_files("trizone") for name in imported_modules(tree(path))]
+    allowed = {"", *ROUTER_INTERFACE}
+    assert not [(path, name) for path, name in imports if _part_below("trizone.router", name) not in allowed]
+
+
+def test_templates_need_no_other_package() -> None:
+    paths = [path for path in python_files("trizone") if path.startswith("trizone/formats/templates/")]
+    assert set().union(*map(_top_levels, paths)) - sys.stdlib_module_names == {"formats", "yaml"}
 
 
 def test_only_entry_points_import_the_command_line() -> None:

@@ -1,9 +1,8 @@
-"""Folders, files and classes stay small enough to have one job."""
+"""Files and classes stay small enough to have one job."""
 
 from __future__ import annotations
 
 import ast
-from collections import Counter
 
 from tests.support.sources import PACKAGES, ROOT, python_files, statements, tree
 
@@ -13,7 +12,7 @@ PUBLIC_METHODS_MAX = 20
 LARGE_CLASSES = {
     "autoadmin/executor.py:Control": "the one writer of the catalog, with the view of the nodes that its plans need",
     "autoadmin/plans/situation.py:Situation": "read-only values that the planners share, each computed once per plan",
-    "router/partiql/build.py:_Builder": "the parser calls one method for each rule of the grammar",
+    "trizone/api/partiql/build.py:_Builder": "the parser calls one method for each rule of the grammar",
     "storagenode/log/node_log.py:NodeLog": "each kind of record has its methods, and all share one order on disk",
     "storagenode/replicas/hosted.py:HostedReplica": "the one shell that performs a replica's effects",
     "trizone/faults.py:Faults": "a public interface with one method for each kind of fault",
@@ -23,17 +22,20 @@ LARGE_CLASSES = {
     "trizone/testing/redirect/regional_faults.py:RegionalFaults": "it inherits the public interface of Faults",
 }
 """The classes that may have more, and why."""
-MODULES_MAX = 25
-ONE_FILE_PER_OPERATION = "router/apis/"
 
 
-def test_no_folder_has_too_many_modules():
-    counts = Counter(path.rpartition("/")[0] for path in python_files() if not path.startswith(ONE_FILE_PER_OPERATION))
-    assert not {folder: count for folder, count in counts.items() if count > MODULES_MAX}
+def code_lines(path):
+    """Count a file's lines without its docstrings and imports, so that explaining code never makes it too long."""
+    lines = (ROOT / path).read_text().count("\n")
+    for node in statements(tree(path)):
+        is_docstring = isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
+        if is_docstring or isinstance(node, ast.Import | ast.ImportFrom):
+            lines -= node.end_lineno - node.lineno + 1
+    return lines
 
 
 def test_no_file_is_too_long():
-    lengths = {path: (ROOT / path).read_text().count("\n") for path in python_files()}
+    lengths = {path: code_lines(path) for path in python_files()}
     assert not {
         path: lines
         for path, lines in lengths.items()

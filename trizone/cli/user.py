@@ -149,7 +149,7 @@ def _policy_delete(arguments: argparse.Namespace) -> None:
 
 
 def _policy_put(arguments: argparse.Namespace) -> None:
-    from trizone.router.admin.policy_lint import policy_warnings
+    from trizone.router.introspection import policy_warnings
 
     document = read_policy(arguments.file)
     settings = client_for(arguments).router_settings

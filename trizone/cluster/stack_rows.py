@@ -1,4 +1,4 @@
-"""Reads the rows of CloudFormation stacks for backups. Routers write them, in `router/stacks/store.py`."""
+"""Reads the rows of CloudFormation stacks for backups. Routers write them, in `trizone/api/stacks/store.py`."""
 
 from __future__ import annotations
 

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from trizone.api.shapes.model import shapes
 from trizone.cluster.monitoring import request_feed
 from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.console.model.actions import ApiAction, ClientOptions, Json
@@ -16,7 +17,6 @@ from trizone.console.monitor import ClusterMonitor
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.errors import ClientError, CommandError
-from trizone.router.shapes.model import shapes
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.client.dynamo_client import UNSIGNED
 from trizone.toolkit.client.kept_records import kept_requests

@@ -43,3 +43,7 @@ def index_write_units(old_size: int, new_size: int, *, same_key: bool, changed: 
     if old_size and new_size and not same_key:
         return write_units(old_size, 0) + write_units(0, new_size)
     return write_units(old_size, new_size)
+
+
+PAGE_BYTES_MAX = 1 << 20
+"""DynamoDB's bytes of all rows evaluated for one answer: the row that exceeds 1 MB is the last."""

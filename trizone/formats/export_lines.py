@@ -77,3 +77,12 @@ def _value(value: AttributeValue) -> str:
         case "L":
             return f"[{','.join(map(_value, content))}]"
     return f"$dynamodb_{kind}::[{','.join(_value({kind[0]: member}) for member in content)}]"
+
+
+class RecordPage(NamedTuple):
+    """Records, and the position after them. `size` is in DynamoDB's bytes, and `fraction` the share read so far."""
+
+    records: Records
+    size: int
+    position: bytes
+    fraction: float

@@ -15,13 +15,13 @@ from typing import Any, NamedTuple
 
 import orjson
 
+from trizone.api.partiql.parse import parse
+from trizone.api.partiql.statements import source_of
+from trizone.api.table_names import table_name
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.expressions.update import apply_update, creates_item
 from trizone.dynamo.values import Item, canonical_item, dump, load
-from trizone.router.catalog import table_name
-from trizone.router.partiql.parse import parse
-from trizone.router.partiql.statements import source_of
 from trizone.scenario.checks import PROOFS_MAX
 from trizone.scenario.history import CallAttempt
 

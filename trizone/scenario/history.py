@@ -12,9 +12,9 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 
 import orjson
 
-from trizone.router.catalog import table_name
-from trizone.router.partiql.parse import parse
-from trizone.router.partiql.statements import source_of
+from trizone.api.partiql.parse import parse
+from trizone.api.partiql.statements import source_of
+from trizone.api.table_names import table_name
 
 Outcome: TypeAlias = Literal["done", "refused", "retryable", "unknown"]
 """`refused` is a final answer, such as a failed condition. After `unknown`, a write may have been applied."""

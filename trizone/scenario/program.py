@@ -13,7 +13,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError, explaining_os_errors
 from trizone.operator_tools.launcher.supervisor import how_it_ended
-from trizone.router.apis.dynamodb import DYNAMODB
+from trizone.router.introspection import DYNAMODB
 from trizone.scenario.chronicle import Chronicle
 from trizone.scenario.definition import Scenario
 from trizone.scenario.durability import ItemAudit, audit

@@ -11,10 +11,10 @@ from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
+from trizone.api.http.content_coding import decompress
+from trizone.api.http.server import BODY_MAX
 from trizone.cluster.catalog.mappings import API_PATH as MAPPINGS_PATH
 from trizone.cluster.catalog.mappings import HOST_PATH
-from trizone.router.http.content_coding import decompress
-from trizone.router.http.server import BODY_MAX
 from trizone.scenario.history import SeenRequest, seen
 from trizone.toolkit.client.dynamo_client import trusting
 from trizone.toolkit.client.target import parse_endpoint

@@ -18,13 +18,13 @@ import msgspec
 import orjson
 from msgspec.structs import asdict
 
+from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.faults.model import REQUEST_KINDS, FaultError
 from trizone.cluster.runtime.clock import AdvancingClock
 from trizone.dynamo.errors import ApiError
 from trizone.errors import ClientError
-from trizone.router.http.messages import HttpRequest, HttpResponse
-from trizone.router.transfers.transfer import BULK_PUT, EXPORT, IMPORT
+from trizone.router.embedding import BULK_PUT, EXPORT, IMPORT
 from trizone.testing.redirect.child import MOCKED_HEADER, ResetScope, moto_account
 from trizone.testing.server.addressing import Owner
 from trizone.testing.server.front import Front

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
+from trizone.api.stacks.losses import ItemGuard, TableLoss, at_risk, losses_by_deletion
+from trizone.api.stacks.model import REVIEW, TOKENS_KEPT, ChangeSet, Stack, StackPlan
+from trizone.api.stacks.planning import export_conflict, obsolete
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.reasons import Reason
 from trizone.router.apis.cloudformation import names
 from trizone.router.apis.cloudformation.descriptions import execution_status
 from trizone.router.apis.cloudformation.request import Body, PlannedInput, StackRequest
 from trizone.router.stacks.deployment import DeploymentOrder, StackDeployment
-from trizone.router.stacks.losses import ItemGuard, TableLoss, at_risk, losses_by_deletion
-from trizone.router.stacks.model import REVIEW, TOKENS_KEPT, ChangeSet, Stack, StackPlan
 from trizone.router.stacks.operation import StackOperation
-from trizone.router.stacks.planning import export_conflict, obsolete
 
 _NOT_UPDATABLE: Final = ("ROLLBACK_COMPLETE", "ROLLBACK_FAILED", "DELETE_COMPLETE")
 

@@ -7,13 +7,7 @@ from typing import Any, Final
 
 import orjson
 
-from trizone.dynamo.errors import validation
-from trizone.formats.templates.document import TemplateDocument, members
-from trizone.formats.templates.parameters import as_text, declared_parameters
-from trizone.formats.templates.stack import TemplateError, parse, transforms
-from trizone.router.apis.cloudformation.request import Body, StackRequest, template_error
-from trizone.router.stacks.calls import in_turn
-from trizone.router.stacks.model import (
+from trizone.api.stacks.model import (
     MASK,
     REASON_LENGTH_MAX,
     ChangeSet,
@@ -23,6 +17,12 @@ from trizone.router.stacks.model import (
     StackPlan,
     StackResource,
 )
+from trizone.dynamo.errors import validation
+from trizone.formats.templates.document import TemplateDocument, members
+from trizone.formats.templates.parameters import as_text, declared_parameters
+from trizone.formats.templates.stack import TemplateError, parse, transforms
+from trizone.router.apis.cloudformation.request import Body, StackRequest, template_error
+from trizone.router.stacks.calls import in_turn
 
 PAGE: Final = 100
 NO_CHANGES: Final = (

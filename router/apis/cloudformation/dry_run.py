@@ -7,18 +7,18 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from trizone.api.arns import Arns
+from trizone.api.mapping_options import new_mapping
+from trizone.api.tables.attachments import attachments_of
 from trizone.dynamo.table import Table
-from trizone.router.access.permissions import Arns
 from trizone.router.access.resource_policies import check_enforceable, check_policy
-from trizone.router.api import operations_by_name
 from trizone.router.apis.dynamodb import DYNAMODB, create_table, update_table, update_time_to_live
 from trizone.router.apis.lambda_.operations import LAMBDA
 from trizone.router.apis.scaling.operations import SCALING
-from trizone.router.context import RequestContext
-from trizone.router.tables.attachments import attachments_of
+from trizone.router.core.api import operations_by_name
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.continuous_backups import with_recovery
 from trizone.router.tables.strong import check_strong_request
-from trizone.router.triggers.mapping_options import new_mapping
 
 _OPERATIONS: Final = operations_by_name((DYNAMODB, SCALING, LAMBDA))
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from trizone.router.apis.cloudformation import changes, descriptions
 from trizone.router.apis.cloudformation.request import Body, StackRequest
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 
 _HANDLERS: Final = {
     "CreateChangeSet": changes.create_change_set,

@@ -6,14 +6,16 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final
 
+from trizone.api.arns import Arns
+from trizone.api.shapes.validation import compile_service
 from trizone.cluster.runtime.imports import LazyMapping
-from trizone.router.access.permissions import AccessRequest, Arns, Need, request_tags
-from trizone.router.api import Api, OperationSpec, deferred
+from trizone.router.access.permissions import request_tags
 from trizone.router.apis.cloudformation import names
 from trizone.router.apis.cloudformation.protocol import QueryProtocol
 from trizone.router.apis.cloudformation.shapes import INPUTS, SERVICE
-from trizone.router.context import RequestContext
-from trizone.router.shapes.validation import compile_service
+from trizone.router.core.access_request import AccessRequest, Need
+from trizone.router.core.api import Api, OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 
 PREFIX: Final = "cloudformation:"
 

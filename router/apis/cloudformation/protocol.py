@@ -8,11 +8,11 @@ from urllib.parse import unquote_to_bytes
 
 import orjson
 
+from trizone.api.arns import Arns
+from trizone.api.http.messages import HttpRequest, HttpResponse
+from trizone.api.shapes.validation import OperationShape
 from trizone.dynamo.errors import ApiError, validation
-from trizone.router.access.permissions import Arns
 from trizone.router.apis.cloudformation.shapes import REFUSED, SHAPES
-from trizone.router.http.messages import HttpRequest, HttpResponse
-from trizone.router.shapes.validation import OperationShape
 
 CONTENT_TYPE: Final = b"text/xml"
 NAMESPACE: Final = "http://cloudformation.amazonaws.com/doc/2010-05-15/"

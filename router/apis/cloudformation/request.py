@@ -10,6 +10,13 @@ from typing import Any, Final, NamedTuple, TypeAlias
 import orjson
 from msgspec.structs import replace
 
+from trizone.api.stacks.losses import TableLoss, at_risk
+from trizone.api.stacks.model import ChangeSet, Stack, StackInput, StackPlan
+from trizone.api.stacks.planning import ExportConflictError, make_plan
+from trizone.api.stacks.provider import AdoptionScope, NestedParts
+from trizone.api.stacks.store import DELETED_KEPT, StackStore, check_size
+from trizone.api.stacks.takeover import nested_parts
+from trizone.api.tables.tags import tags_of
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError, not_upgraded, validation
 from trizone.dynamo.reasons import Reason
@@ -20,15 +27,8 @@ from trizone.formats.templates.stack import StackScope, StackTemplate, TemplateE
 from trizone.router.apis.cloudformation import names
 from trizone.router.apis.cloudformation.dry_run import dry_run
 from trizone.router.apis.cloudformation.protocol import decoded
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.stacks.calls import StackCalls, in_turn
-from trizone.router.stacks.losses import TableLoss, at_risk
-from trizone.router.stacks.model import ChangeSet, Stack, StackInput, StackPlan
-from trizone.router.stacks.planning import ExportConflictError, make_plan
-from trizone.router.stacks.provider import AdoptionScope, NestedParts
-from trizone.router.stacks.store import DELETED_KEPT, StackStore, check_size
-from trizone.router.stacks.takeover import nested_parts
-from trizone.router.tables.tags import tags_of
 from trizone.router.transactions.invocations import with_unique_invocation
 
 Body: TypeAlias = dict[str, Any]

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from trizone.router.api import Api
+from trizone.api.shapes.model import DYNAMODB_TARGET, shapes
 from trizone.router.apis.discovery import specs_in
-from trizone.router.json_protocol import JsonProtocol
-from trizone.router.shapes.model import DYNAMODB_TARGET, shapes
+from trizone.router.core.api import Api
+from trizone.router.core.json_protocol import JsonProtocol
 
 DYNAMODB = Api("dynamodb", JsonProtocol(DYNAMODB_TARGET), shapes(), specs_in(__name__))

@@ -7,25 +7,25 @@ from typing import Any
 
 import orjson
 
+from trizone.api.partiql.parse import check_together, parse
+from trizone.api.partiql.statements import Exists, Select, Statement, is_read, source_of
 from trizone.cluster.cost import FREE, Cost, item_cost, read_size, write_cost
 from trizone.cluster.failures import error_of
+from trizone.cluster.runtime.steps import Steps, map_steps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue
 from trizone.router.access.statement_permissions import PARTIQL_ACTIONS, on_statements
-from trizone.router.api import OperationSpec
-from trizone.router.consumed import consumed
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.consumed import consumed
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Plan, StalePlanError, Work
+from trizone.router.core.request_weight import STATEMENT_TABLE, Weight
 from trizone.router.items.statement_errors import statement_error
 from trizone.router.items.statement_members import statement_items
 from trizone.router.items.statement_reads import projection_of, row_of, selected_row
 from trizone.router.items.statement_writes import EXISTS_ALONE, StatementWrite, write_of
-from trizone.router.partiql.parse import check_together, parse
-from trizone.router.partiql.statements import Exists, Select, Statement, is_read, source_of
-from trizone.router.plan import Call, Plan, StalePlanError, Work
-from trizone.router.steps import Steps, map_steps
 from trizone.router.tables.table_lookup import own_table_name
 
 _NO_KEY = "Select statements within BatchExecuteStatement must specify the primary key in the where clause."

@@ -8,8 +8,10 @@ from typing import Any
 
 import orjson
 
+from trizone.api.members import batch_items
 from trizone.cluster.cost import FREE, Cost, item_cost, read_size
 from trizone.cluster.failures import error_of
+from trizone.cluster.runtime.steps import Steps, map_steps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.compile import Compiled
@@ -19,15 +21,13 @@ from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item, dump
 from trizone.router.access.permissions import on_batch_get
-from trizone.router.api import OperationSpec
-from trizone.router.consumed import consumed, is_brief
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
-from trizone.router.items.members import batch_items
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.consumed import consumed, is_brief
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Plan, Work
+from trizone.router.core.replies import retryable
+from trizone.router.core.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
 from trizone.router.items.tables import with_tables
-from trizone.router.plan import Call, Plan, Work
-from trizone.router.replies import retryable
-from trizone.router.steps import Steps, map_steps
 
 KEYS_MAX = 100
 ANSWER_BYTES_MAX = 16 << 20

@@ -9,11 +9,13 @@ from typing import Any, TypeAlias
 import msgspec
 import orjson
 
+from trizone.api.members import batch_items
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.cost import Cost, write_cost
 from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import StalePlanError, TableLockedError
 from trizone.cluster.requests.writes import PlainPut
+from trizone.cluster.runtime.steps import Steps, map_steps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_doubt, validation
 from trizone.dynamo.indexes import check_put_size
@@ -22,16 +24,14 @@ from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_k
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item, dump
 from trizone.router.access.permissions import on_batch_write
-from trizone.router.api import OperationSpec
-from trizone.router.consumed import body_of, collection, consumed, is_brief
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
-from trizone.router.items.members import batch_items
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.consumed import body_of, collection, consumed, is_brief
+from trizone.router.core.context import RequestContext
+from trizone.router.core.json_steps import encoded_each
+from trizone.router.core.plan import Call, Plan, Work
+from trizone.router.core.replies import retryable
+from trizone.router.core.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
 from trizone.router.items.tables import with_tables
-from trizone.router.json_steps import encoded_each
-from trizone.router.plan import Call, Plan, Work
-from trizone.router.replies import retryable
-from trizone.router.steps import Steps, map_steps
 from trizone.router.transactions.requests import partition_id
 
 REQUESTS_MAX = 25

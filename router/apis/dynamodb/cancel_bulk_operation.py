@@ -9,8 +9,8 @@ import msgspec
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.dynamo.errors import validation
 from trizone.router.access.permissions import on_arn
-from trizone.router.api import OperationSpec, deferred
-from trizone.router.context import RequestContext
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 from trizone.router.transfers.descriptions import bulk_status
 from trizone.router.transfers.lookup import find_job
 from trizone.router.transfers.transfer import BULK_PUT

@@ -8,8 +8,8 @@ from trizone.cluster.features import Feature
 from trizone.dynamo.errors import unavailable
 from trizone.router.backups.descriptions import backup_details
 from trizone.router.backups.lookup import backup_arn
-from trizone.router.context import RequestContext
-from trizone.router.strong_reads import catch_up
+from trizone.router.core.context import RequestContext
+from trizone.router.regions.strong_reads import catch_up
 from trizone.router.tables.continuous_backups import find_backup_source
 
 

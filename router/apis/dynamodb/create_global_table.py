@@ -6,9 +6,9 @@ from typing import Any
 
 from trizone.dynamo.errors import ApiError
 from trizone.router.access.table_permissions import on_global_table
-from trizone.router.api import OperationSpec, deferred
 from trizone.router.apis.dynamodb.describe_table import counts
-from trizone.router.context import RequestContext
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.global_tables import (
     check_empty_with_stream,
     describe_global_table,

@@ -8,25 +8,25 @@ from typing import Any
 import msgspec
 import orjson
 
+from trizone.api.tables import table_checks as checks
+from trizone.api.tables import vector_checks, warm_throughput
+from trizone.api.tables.encryption import key_of
+from trizone.api.tables.index_checks import check_global_keys, check_index_lists, check_indexes, check_units
+from trizone.api.tables.stream_definitions import new_stream, with_shard_format
+from trizone.api.tables.table_checks import INVALID
+from trizone.api.tables.table_description import describe_created, table_arn
+from trizone.api.tables.tags import tags_of
 from trizone.dynamo.definition.members import index_of
 from trizone.dynamo.errors import validation
 from trizone.dynamo.java_order import in_hash_order
 from trizone.dynamo.table import KeySchema, Table, Throughput
 from trizone.router.access.resource_policies import check_enforceable, check_no_lockout, check_policy, next_revision
 from trizone.router.access.table_permissions import on_new_table
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
-from trizone.router.tables import table_checks as checks
-from trizone.router.tables import vector_checks, warm_throughput
-from trizone.router.tables.encryption import key_of
-from trizone.router.tables.index_checks import check_global_keys, check_index_lists, check_indexes, check_units
-from trizone.router.tables.stream_definitions import new_stream, with_shard_format
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.tables.table_changes import require_table_features
-from trizone.router.tables.table_checks import INVALID
-from trizone.router.tables.table_description import describe_created, table_arn
 from trizone.router.tables.table_lookup import own_table_name
-from trizone.router.tables.tags import tags_of
 
 NOT_SUPPORTED = ("GlobalTableSourceArn", "GlobalTableSettingsReplicationMode")
 

@@ -10,10 +10,10 @@ from trizone.cluster.archive.records import BACKUPS, Backup
 from trizone.dynamo.errors import ApiError, validation
 from trizone.formats.manifests import iso_time
 from trizone.router.access.permissions import on_arn
-from trizone.router.api import OperationSpec, deferred
 from trizone.router.backups.descriptions import describe_backup
 from trizone.router.backups.lookup import backup_not_found, find_backup, is_being_restored
-from trizone.router.context import RequestContext
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 
 
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:

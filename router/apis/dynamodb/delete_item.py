@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.members import one_item
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_envelope
 from trizone.dynamo.expressions.key_rules import check_key_paths
@@ -12,15 +13,14 @@ from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
 from trizone.router.access.permissions import on_item
-from trizone.router.api import OperationSpec
-from trizone.router.consumed import is_brief
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import FEW_CALLS
-from trizone.router.items.conditions import check_return_values, wire_condition
-from trizone.router.items.members import one_item
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.conditions import check_return_values, wire_condition
+from trizone.router.core.consumed import is_brief
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Plan, Single
+from trizone.router.core.replies import write_body
+from trizone.router.core.request_weight import FEW_CALLS
 from trizone.router.items.tables import with_table
-from trizone.router.plan import Call, Plan, Single
-from trizone.router.replies import write_body
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.tables.index_updates import check_table_can_go
+from trizone.api.tables.replicas import leaving, others
+from trizone.api.tables.table_description import describe_deleted
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.dynamo.errors import resource_in_use, table_not_found, validation
 from trizone.dynamo.table import Table
 from trizone.router.access.table_permissions import on_table_deletion
-from trizone.router.api import OperationSpec, deferred
 from trizone.router.apis.dynamodb.describe_table import counts
-from trizone.router.context import RequestContext
-from trizone.router.plan import StalePlanError
-from trizone.router.tables.index_updates import check_table_can_go
-from trizone.router.tables.replicas import leaving, others
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import StalePlanError
 from trizone.router.tables.strong import check_deletable
 from trizone.router.tables.table_changes import ATTEMPTS_MAX, change_table
-from trizone.router.tables.table_description import describe_deleted
 from trizone.router.tables.table_lookup import check_idle, find_table
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.router.access.permissions import on_arn
-from trizone.router.api import OperationSpec, deferred
 from trizone.router.backups.descriptions import describe_backup
 from trizone.router.backups.lookup import find_backup
-from trizone.router.context import RequestContext
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 
 
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:

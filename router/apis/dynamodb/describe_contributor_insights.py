@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.tables.contributor_insights import description, find_index
 from trizone.router.access.permissions import on_insights
-from trizone.router.api import OperationSpec, deferred
-from trizone.router.context import RequestContext
-from trizone.router.tables.contributor_insights import description, find_index
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_lookup import find_table
 
 

@@ -7,9 +7,9 @@ from typing import Any
 import orjson
 
 from trizone.router.access.permissions import on_table
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Immediate, Plan
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Immediate, Plan
 
 CACHE_PERIOD_MINUTES = 1_440
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.router.access.table_permissions import on_global_table
-from trizone.router.api import OperationSpec, deferred
-from trizone.router.context import RequestContext
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.global_tables import describe_global_table, find_global_table
 
 

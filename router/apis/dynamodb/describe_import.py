@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.router.access.permissions import on_arn
-from trizone.router.api import OperationSpec, deferred
-from trizone.router.context import RequestContext
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 from trizone.router.transfers.descriptions import describe_import
 from trizone.router.transfers.lookup import find_job
 from trizone.router.transfers.transfer import IMPORT

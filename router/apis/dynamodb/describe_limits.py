@@ -6,8 +6,8 @@ from typing import Any
 
 import orjson
 
-from trizone.router.context import RequestContext
-from trizone.router.plan import Immediate, Plan
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Immediate, Plan
 
 ACCOUNT_CAPACITY_UNITS_MAX = 80_000
 TABLE_CAPACITY_UNITS_MAX = 40_000

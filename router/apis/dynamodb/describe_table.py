@@ -7,6 +7,9 @@ import logging
 from collections.abc import Sequence
 from typing import Any
 
+from trizone.api.tables.index_description import Counts
+from trizone.api.tables.table_description import describe
+from trizone.api.tables.warm_throughput import show_warming
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.fan_out import fan_out
@@ -14,13 +17,10 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.router.backups.lookup import restore_summary
-from trizone.router.context import RequestContext
-from trizone.router.plan import Call
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call
 from trizone.router.reads.index_catch_up import let_indexes_catch_up
-from trizone.router.tables.index_description import Counts
-from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import find_table, show_key_state
-from trizone.router.tables.warm_throughput import show_warming
 
 STATISTICS_SECONDS = 1.0
 """The timeout for a partition's leader, and then for any replica. Stale counts are better than a hanging request."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from trizone.router.context import RequestContext
-from trizone.router.scaling.replica_settings import describe_auto_scaling, find_replicated_table
+from trizone.router.core.context import RequestContext
+from trizone.router.regions.replica_scaling import describe_auto_scaling, find_replicated_table
 
 
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:

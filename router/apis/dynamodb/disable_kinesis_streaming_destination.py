@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.triggers.kinesis_destinations import disable
 
 

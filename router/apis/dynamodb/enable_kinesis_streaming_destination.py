@@ -6,8 +6,8 @@ from typing import Any
 
 from trizone.dynamo.table import Precision
 from trizone.router.access.permissions import on_kinesis_destination
-from trizone.router.api import OperationSpec, deferred
-from trizone.router.context import RequestContext
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 from trizone.router.triggers.kinesis_destinations import PRECISION, enable
 
 

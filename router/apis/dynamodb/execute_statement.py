@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.partiql.parse import parse
+from trizone.api.partiql.statements import Exists, Select
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table
 from trizone.router.access.statement_permissions import PARTIQL_ACTIONS, on_statement
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan
+from trizone.router.core.request_weight import STATEMENT_TABLE, Weight
 from trizone.router.items.statement_members import statement_items
 from trizone.router.items.statement_reads import plan_read
 from trizone.router.items.statement_writes import EXISTS_ALONE, plan_write
 from trizone.router.items.tables import with_table
-from trizone.router.partiql.parse import parse
-from trizone.router.partiql.statements import Exists, Select
-from trizone.router.plan import Plan
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:

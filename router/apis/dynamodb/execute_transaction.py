@@ -8,27 +8,27 @@ from typing import Any
 
 import orjson
 
+from trizone.api.partiql.parse import Parsed, check_together, parse
+from trizone.api.partiql.statements import Delete, Select, Statement, Update, is_read, source_of
 from trizone.cluster.cost import read_size
+from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.errors import ApiError, resource_not_found, transaction_canceled, validation
 from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue
 from trizone.router.access.statement_permissions import PARTIQL_ACTIONS, on_statements
-from trizone.router.api import OperationSpec
 from trizone.router.apis.dynamodb.transact_write_items import identity_of, payload_of
-from trizone.router.consumed import body_of, is_brief
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
-from trizone.router.items.conditions import wire_action
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.conditions import wire_action
+from trizone.router.core.consumed import body_of, is_brief
+from trizone.router.core.context import RequestContext
+from trizone.router.core.json_steps import encoded_each
+from trizone.router.core.plan import Plan, Work, carry_out
+from trizone.router.core.request_weight import STATEMENT_TABLE, Weight
 from trizone.router.items.statement_members import statement_items
 from trizone.router.items.statement_reads import projection_of, row_of, selected_row
 from trizone.router.items.statement_writes import DUPLICATE, StatementWrite, write_of
 from trizone.router.items.transaction_checks import Invalid, check_items_once, raise_invalid
-from trizone.router.json_steps import encoded_each
-from trizone.router.partiql.parse import Parsed, check_together, parse
-from trizone.router.partiql.statements import Delete, Select, Statement, Update, is_read, source_of
-from trizone.router.plan import Plan, Work, carry_out
-from trizone.router.steps import Steps
 from trizone.router.tables.strong import check_transactional
 from trizone.router.tables.table_lookup import own_table_name
 from trizone.router.transactions.answers import read_capacity, write_capacity

@@ -11,13 +11,13 @@ from trizone.dynamo.expressions.key_rules import check_filter_keys, check_key_pa
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import Table
 from trizone.router.access.permissions import on_export
-from trizone.router.api import OperationSpec
 from trizone.router.backups.times import export_source
-from trizone.router.context import RequestContext
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.items.selection import wire_query
-from trizone.router.plan import Plan, Work
 from trizone.router.reads.read_target import find_target
-from trizone.router.strong_reads import catch_up
+from trizone.router.regions.strong_reads import catch_up
 from trizone.router.tables.table_lookup import look_up
 from trizone.router.transfers.buckets import check_output
 from trizone.router.transfers.descriptions import describe_export

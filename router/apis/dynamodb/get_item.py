@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.members import one_item
 from trizone.cluster.cost import item_cost, read_size
 from trizone.cluster.failures import error_of
 from trizone.cluster.wire import storage_pb2
@@ -14,13 +15,12 @@ from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
 from trizone.router.access.permissions import on_item
-from trizone.router.api import OperationSpec
-from trizone.router.consumed import body_of, consumed_member, is_brief
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import FEW_CALLS
-from trizone.router.items.members import one_item
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.consumed import body_of, consumed_member, is_brief
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Plan, Single
+from trizone.router.core.request_weight import FEW_CALLS
 from trizone.router.items.tables import with_table
-from trizone.router.plan import Call, Plan, Single
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.tables.attachments import attachments_of
 from trizone.router.access import resource_policies as policies
 from trizone.router.access.permissions import on_resource
-from trizone.router.api import OperationSpec, deferred
-from trizone.router.context import RequestContext
-from trizone.router.tables.attachments import attachments_of
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.resource_arn import find_governed
 
 

@@ -9,10 +9,10 @@ import orjson
 
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
 from trizone.router.access.table_permissions import on_import
-from trizone.router.api import OperationSpec
 from trizone.router.apis.dynamodb.create_table import table_of
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.transfers.descriptions import describe_import
 from trizone.router.transfers.starting import earlier_job, start_job, with_defaults
 from trizone.router.transfers.transfer import IMPORT, Transfer

@@ -6,17 +6,17 @@ from typing import Any
 
 import orjson
 
+from trizone.api.tables.table_checks import INVALID
 from trizone.cluster.archive.records import BACKUPS
 from trizone.dynamo.errors import validation
 from trizone.formats.manifests import iso_time
 from trizone.router.access.permissions import on_backups
-from trizone.router.api import OperationSpec
 from trizone.router.backups.descriptions import backup_summary, backup_type
 from trizone.router.backups.lookup import BACKUP_ARN, backup_arn
 from trizone.router.backups.times import LAST_TIME
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
-from trizone.router.tables.table_checks import INVALID
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.tables.table_lookup import own_table_name
 
 PAGE_SIZE = 2_000

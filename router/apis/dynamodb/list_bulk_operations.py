@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.transfers.descriptions import bulk_put_summary
 from trizone.router.transfers.lookup import jobs_of, page_of
 from trizone.router.transfers.transfer import BULK_PUT

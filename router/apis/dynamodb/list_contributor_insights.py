@@ -6,10 +6,10 @@ from typing import Any
 
 import orjson
 
+from trizone.api.tables.contributor_insights import status_of, summary
 from trizone.dynamo.errors import validation
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
-from trizone.router.tables.contributor_insights import status_of, summary
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.tables.table_lookup import find_table
 
 RESULTS_MAX = 100

@@ -6,8 +6,8 @@ from typing import Any
 
 import orjson
 
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.transfers.descriptions import export_summary
 from trizone.router.transfers.lookup import jobs_of, name_in_arn, page_of
 from trizone.router.transfers.transfer import EXPORT

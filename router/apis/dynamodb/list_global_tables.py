@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.global_tables import is_shown, replication_group
 
 TABLES_MAX: Final = 100

@@ -9,9 +9,9 @@ from typing import Any
 import orjson
 
 from trizone.router.access.permissions import on_all_tables
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Immediate, Plan
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Immediate, Plan
 
 LIMIT_MAX = 100
 

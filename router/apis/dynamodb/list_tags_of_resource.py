@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.tables.attachments import attachments_of
+from trizone.api.tables.tags import as_listed
 from trizone.router.access.permissions import on_resource
-from trizone.router.api import OperationSpec, deferred
-from trizone.router.context import RequestContext
-from trizone.router.tables.attachments import attachments_of
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.resource_arn import find_tagged
-from trizone.router.tables.tags import as_listed
 
 
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.members import one_item
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_envelope
@@ -19,15 +20,14 @@ from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item, dump
 from trizone.router.access.permissions import on_item
-from trizone.router.api import OperationSpec
-from trizone.router.consumed import is_brief
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import FEW_CALLS
-from trizone.router.items.conditions import check_return_values, wire_condition
-from trizone.router.items.members import one_item
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.conditions import check_return_values, wire_condition
+from trizone.router.core.consumed import is_brief
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Plan, Single
+from trizone.router.core.replies import write_body
+from trizone.router.core.request_weight import FEW_CALLS
 from trizone.router.items.tables import with_table
-from trizone.router.plan import Call, Plan, Single
-from trizone.router.replies import write_body
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:

@@ -6,13 +6,13 @@ from typing import Any
 
 import orjson
 
+from trizone.api.tables.attachments import attachments_of
 from trizone.dynamo.table import Table
 from trizone.router.access import resource_policies as policies
 from trizone.router.access.permissions import on_resource
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
-from trizone.router.tables.attachments import attachments_of
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.tables.resource_arn import find_governed
 from trizone.router.tables.table_changes import change_table
 

@@ -5,22 +5,23 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
+from trizone.api.members import row_range
 from trizone.cluster.failures import error_of
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.capacity import PAGE_BYTES_MAX
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.key_rules import check_filter_keys, check_key_paths
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import Table
 from trizone.router.access.permissions import on_rows
-from trizone.router.api import OperationSpec
-from trizone.router.consumed import is_brief
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import FEW_CALLS
-from trizone.router.items.members import row_range
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.consumed import is_brief
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Single, Work
+from trizone.router.core.request_weight import FEW_CALLS
 from trizone.router.items.selection import check_select, wire_query
 from trizone.router.items.tables import with_table
-from trizone.router.plan import Plan, Single, Work
-from trizone.router.reads.pages import PAGE_BYTES_MAX, Page, canonical_start_key
+from trizone.router.reads.pages import Page, canonical_start_key
 from trizone.router.reads.query_range import QueryRange
 from trizone.router.reads.range_reader import first_partition, query_call, read_range
 from trizone.router.reads.read_target import ReadTarget, find_target

@@ -7,12 +7,12 @@ from typing import Any
 
 from trizone.dynamo.errors import ApiError
 from trizone.router.access.table_permissions import on_restore
-from trizone.router.api import OperationSpec
 from trizone.router.backups.lookup import BACKUP_ARN, backup_not_found, find_backup
 from trizone.router.backups.other_regions import OtherRegion
 from trizone.router.backups.restores import start_restore
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 
 CREATING_WAIT_S = 10.0
 """DynamoDB's backups are available at once, so clients restore them without waiting."""

@@ -6,16 +6,16 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from trizone.api.tables.table_checks import INVALID
 from trizone.dynamo.errors import validation
 from trizone.router.access.table_permissions import on_restore
-from trizone.router.api import OperationSpec
 from trizone.router.backups.other_regions import OtherRegion
 from trizone.router.backups.restores import start_restore
 from trizone.router.backups.times import restore_source
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.tables.continuous_backups import find_backup_source, recovery_window
-from trizone.router.tables.table_checks import INVALID
 from trizone.router.tables.table_lookup import TABLE_ARN, own_table_name
 
 

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.members import row_range
 from trizone.cluster.key_range import KeyRange
 from trizone.dynamo.errors import ApiError, in_current_wording
 from trizone.dynamo.expressions.key_rules import check_key_paths
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import Table
 from trizone.router.access.permissions import on_rows
-from trizone.router.api import OperationSpec
-from trizone.router.consumed import is_brief
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import WEIGHT_MIN, Weight
-from trizone.router.items.members import row_range
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.consumed import is_brief
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
+from trizone.router.core.request_weight import WEIGHT_MIN, Weight
 from trizone.router.items.selection import check_select, wire_query
 from trizone.router.items.tables import with_table
-from trizone.router.plan import Plan, Work
 from trizone.router.reads.pages import Page, canonical_start_key, check_start_in_segment, segment_hashes, segment_of
 from trizone.router.reads.range_reader import read_range
 from trizone.router.reads.read_target import find_target

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any, Final
 
+from trizone.api.members import row_range
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.failures import error_of
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
@@ -18,13 +19,12 @@ from trizone.dynamo.table import Index, Table
 from trizone.dynamo.vectors.floats import FLOAT_SIZE
 from trizone.dynamo.vectors.rows import filter_hash
 from trizone.router.access.permissions import on_search
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import Weight
-from trizone.router.items.members import row_range
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, StalePlanError, Work
+from trizone.router.core.request_weight import Weight
 from trizone.router.items.search_vector import search_vector
 from trizone.router.items.tables import with_table
-from trizone.router.plan import Plan, StalePlanError, Work
 from trizone.router.reads.nearest import BestHits
 from trizone.router.reads.range_reader import query_call
 

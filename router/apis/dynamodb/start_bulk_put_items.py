@@ -6,13 +6,13 @@ from typing import Any
 
 import orjson
 
+from trizone.api.shapes.errors import constraints_failed, failed
 from trizone.dynamo.errors import token_mismatch, validation
 from trizone.dynamo.strict import StrictRule
 from trizone.router.access.permissions import on_bulk_put
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
-from trizone.router.shapes.errors import constraints_failed, failed
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.tables.table_lookup import check_idle, find_table
 from trizone.router.transfers.buckets import check_output
 from trizone.router.transfers.descriptions import describe_bulk_put

@@ -6,7 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from trizone.api.members import transaction_items
 from trizone.cluster.cost import read_size
+from trizone.cluster.runtime.steps import Steps, map_steps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions.compile import Compiled
@@ -15,11 +17,11 @@ from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item
 from trizone.router.access.permissions import on_transaction
-from trizone.router.api import OperationSpec
-from trizone.router.consumed import body_of
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import Weight
-from trizone.router.items.members import transaction_items
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.consumed import body_of
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
+from trizone.router.core.request_weight import Weight
 from trizone.router.items.tables import with_tables
 from trizone.router.items.transaction_checks import (
     Invalid,
@@ -28,8 +30,6 @@ from trizone.router.items.transaction_checks import (
     compile_action,
     raise_invalid,
 )
-from trizone.router.plan import Plan, Work
-from trizone.router.steps import Steps, map_steps
 from trizone.router.tables.strong import check_transactional
 from trizone.router.transactions.answers import read_capacity
 from trizone.router.transactions.reads import read_together

@@ -9,6 +9,8 @@ from typing import Any
 import msgspec
 import orjson
 
+from trizone.api.members import transaction_items
+from trizone.cluster.runtime.steps import Steps, map_steps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import tree
@@ -20,12 +22,13 @@ from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key,
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, dump
 from trizone.router.access.permissions import on_transaction
-from trizone.router.api import OperationSpec
-from trizone.router.consumed import body_of, is_brief
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import Weight
-from trizone.router.items.conditions import wire_condition, wire_update
-from trizone.router.items.members import transaction_items
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.conditions import wire_condition, wire_update
+from trizone.router.core.consumed import body_of, is_brief
+from trizone.router.core.context import RequestContext
+from trizone.router.core.json_steps import encoded_each
+from trizone.router.core.plan import Plan, Work
+from trizone.router.core.request_weight import Weight
 from trizone.router.items.tables import with_tables
 from trizone.router.items.transaction_checks import (
     Invalid,
@@ -34,9 +37,6 @@ from trizone.router.items.transaction_checks import (
     compile_action,
     raise_invalid,
 )
-from trizone.router.json_steps import encoded_each
-from trizone.router.plan import Plan, Work
-from trizone.router.steps import Steps, map_steps
 from trizone.router.tables.strong import check_transactional
 from trizone.router.transactions.answers import collections, write_capacity
 from trizone.router.transactions.coordinator import Coordinator, TransactionIdentity

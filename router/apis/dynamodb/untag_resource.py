@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.api.tables.attachments import attachments_of, with_attachments
+from trizone.api.tables.tags import keys_of
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table
 from trizone.router.access.permissions import on_resource
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
-from trizone.router.tables.attachments import attachments_of, with_attachments
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.tables.resource_arn import find_tagged
 from trizone.router.tables.table_changes import change_table
-from trizone.router.tables.tags import keys_of
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from typing import Any
 
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.continuous_backups import describe_backups, find_backup_source, with_recovery
 from trizone.router.tables.table_changes import change_table
 

@@ -6,16 +6,16 @@ from typing import Any
 
 import orjson
 
+from trizone.api.tables.replicas import is_replica, with_replica, without_replica
+from trizone.api.tables.table_checks import INVALID
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import Table
 from trizone.router.access.table_permissions import on_global_table
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.tables.global_tables import describe_global_table, find_global_table
-from trizone.router.tables.replicas import is_replica, with_replica, without_replica
 from trizone.router.tables.table_changes import change_table
-from trizone.router.tables.table_checks import INVALID
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:

@@ -6,17 +6,17 @@ from typing import Any, Final
 
 import orjson
 
+from trizone.api.tables.index_updates import check_updates
+from trizone.api.tables.table_checks import INVALID, check_throughput_bounds, refuse
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import Table, Throughput
 from trizone.router.access.table_permissions import on_global_table
-from trizone.router.api import OperationSpec
 from trizone.router.apis.dynamodb.update_table import changed_table
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.tables.global_tables import describe_settings, find_global_table, replication_group
-from trizone.router.tables.index_updates import check_updates
 from trizone.router.tables.table_changes import change_table
-from trizone.router.tables.table_checks import INVALID, check_throughput_bounds, refuse
 
 NOT_SUPPORTED: Final = ("GlobalTableProvisionedWriteCapacityAutoScalingSettingsUpdate",)
 NOT_SUPPORTED_FOR_INDEX: Final = ("ProvisionedWriteCapacityAutoScalingSettingsUpdate",)

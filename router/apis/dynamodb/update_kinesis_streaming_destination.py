@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.dynamo.table import Precision
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.triggers.kinesis_destinations import PRECISION, update
 
 

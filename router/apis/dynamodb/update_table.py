@@ -7,29 +7,29 @@ from typing import Any
 import msgspec
 import orjson
 
+from trizone.api.tables import table_checks as checks
+from trizone.api.tables.encryption import changed_key
+from trizone.api.tables.index_updates import being_updated, check_updates, with_updated_indexes
+from trizone.api.tables.replicas import check_replica_updates, others, with_shared_changes
+from trizone.api.tables.stream_definitions import changed_streams
+from trizone.api.tables.table_checks import INVALID
+from trizone.api.tables.table_description import describe
+from trizone.api.tables.update_rules import check_changes, with_class
+from trizone.api.tables.warm_throughput import show_warming, with_requested_units, with_warmth
 from trizone.dynamo.errors import validation
 from trizone.dynamo.scaling import find_target, without_orphaned_targets
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import ScalingDimension, Table, Throughput
 from trizone.dynamo.throughput_changes import changed_throughput, switches_with
 from trizone.router.access.table_permissions import on_table_update
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
-from trizone.router.replica_calls import check_unprotected
-from trizone.router.strong_reads import check_empty
-from trizone.router.tables import table_checks as checks
-from trizone.router.tables.encryption import changed_key
-from trizone.router.tables.index_updates import being_updated, check_updates, with_updated_indexes
-from trizone.router.tables.replicas import check_replica_updates, others, with_shared_changes
-from trizone.router.tables.stream_definitions import changed_streams
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
+from trizone.router.regions.replica_calls import check_unprotected
+from trizone.router.regions.strong_reads import check_empty
 from trizone.router.tables.strong import check_strong_request, creates_strong_table, regions_in, with_regions
 from trizone.router.tables.table_changes import change_table
-from trizone.router.tables.table_checks import INVALID
-from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import check_idle, find_table, show_key_state
-from trizone.router.tables.update_rules import check_changes, with_class
-from trizone.router.tables.warm_throughput import show_warming, with_requested_units, with_warmth
 
 NOT_SUPPORTED = ("GlobalTableSettingsReplicationMode", "DisassociationProtectionEnabled")
 

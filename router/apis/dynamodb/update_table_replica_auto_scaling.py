@@ -5,17 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from trizone.api.arns import Arns
+from trizone.api.scaling.names import ROLE, metric_name, resource_id
+from trizone.api.scaling.settings import CONFIGURATION, bounded_target, with_policy
+from trizone.api.tables.replicas import is_replica, with_shared_changes
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.scaling import capacity_owner, with_target
 from trizone.dynamo.table import ScalableTarget, ScalingDimension, Table
-from trizone.router.access.permissions import AccessRequest, Arns, on_table
+from trizone.router.access.permissions import on_table
 from trizone.router.access.table_permissions import on_scaling_changes
-from trizone.router.api import OperationSpec, deferred
-from trizone.router.context import RequestContext
-from trizone.router.scaling.names import ROLE, metric_name, resource_id
-from trizone.router.scaling.replica_settings import describe_auto_scaling, find_replicated_table
-from trizone.router.scaling.settings import CONFIGURATION, bounded_target, with_policy
-from trizone.router.tables.replicas import is_replica, with_shared_changes
+from trizone.router.core.access_request import AccessRequest
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
+from trizone.router.regions.replica_scaling import describe_auto_scaling, find_replicated_table
 from trizone.router.tables.table_changes import change_table
 
 REQUIRED: Final = ("MaximumUnits", "ScalingPolicyUpdate", "MinimumUnits")

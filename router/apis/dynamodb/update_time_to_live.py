@@ -6,13 +6,13 @@ from typing import Any
 
 import msgspec
 
+from trizone.api.tables.replicas import with_shared_changes
 from trizone.dynamo.definition.stored_times import is_recent
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table
 from trizone.router.access.table_permissions import on_all_replicas
-from trizone.router.api import OperationSpec, deferred
-from trizone.router.context import RequestContext
-from trizone.router.tables.replicas import with_shared_changes
+from trizone.router.core.api import OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.strong import NO_TIME_TO_LIVE
 from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_lookup import find_unlocked_table

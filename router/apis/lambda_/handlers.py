@@ -5,19 +5,19 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from trizone.api import mapping_options as options
+from trizone.api.arns import Arns
+from trizone.api.mapping_options import Body
 from trizone.cluster.catalog.mappings import MAPPINGS
+from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.dynamo.errors import ApiError, invalid_parameter
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.dynamo.triggers.progress import MappingProgress
-from trizone.router.access.permissions import Arns
-from trizone.router.api import Handler, OperationSpec, deferred
 from trizone.router.apis.lambda_.permissions import JUDGED_AS, on_mappings
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan
-from trizone.router.triggers import mapping_options as options
+from trizone.router.core.api import Handler, OperationSpec, deferred
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan
 from trizone.router.triggers import mappings, status
-from trizone.router.triggers.mapping_options import Body
-from trizone.router.triggers.progress_table import ProgressTable
 
 PAGE_MAX: Final = 100
 """As on Lambda, whatever MaxItems says."""

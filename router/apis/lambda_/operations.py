@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from trizone.api.shapes.validation import compile_service
 from trizone.cluster.runtime.imports import LazyMapping
-from trizone.router.api import Api, OperationSpec
 from trizone.router.apis.lambda_.protocol import ROUTES, LambdaProtocol
 from trizone.router.apis.lambda_.shapes import SERVICE
-from trizone.router.shapes.validation import compile_service
+from trizone.router.core.api import Api, OperationSpec
 
 
 def _spec(name: str) -> OperationSpec:

@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from trizone.api.arns import Arns
+from trizone.api.mapping_options import Body, function_arn, mapping_arn, named_uuid, source_arn
+from trizone.api.table_names import table_name
 from trizone.cluster.catalog.mappings import MAPPINGS
-from trizone.router.access.permissions import AccessRequest, Arns, request_tags
-from trizone.router.catalog import table_name
-from trizone.router.triggers.mapping_options import Body, function_arn, mapping_arn, named_uuid, source_arn
+from trizone.router.access.permissions import request_tags
+from trizone.router.core.access_request import AccessRequest
 
 FUNCTION_ARN: Final = "lambda:functionarn"
 JUDGED_AS: Final = dict.fromkeys(

@@ -8,12 +8,12 @@ from urllib.parse import parse_qsl, unquote
 
 import orjson
 
+from trizone.api.arns import Arns
+from trizone.api.http.messages import HttpRequest, HttpResponse
+from trizone.api.shapes.validation import OperationShape
 from trizone.cluster.catalog.mappings import API_PATH, TAGS_PATH
 from trizone.dynamo.errors import ApiError
-from trizone.router.access.permissions import Arns
 from trizone.router.apis.lambda_.shapes import check_members
-from trizone.router.http.messages import HttpRequest, HttpResponse
-from trizone.router.shapes.validation import OperationShape
 
 CONTENT_TYPE: Final = b"application/json"
 BODY_BYTES_MAX: Final = 1 << 19

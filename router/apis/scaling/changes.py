@@ -9,6 +9,10 @@ from collections.abc import Callable, Mapping
 
 from msgspec.structs import replace
 
+from trizone.api.scaling import names
+from trizone.api.scaling.settings import CONFIGURATION, bounded_target, with_action, with_policy
+from trizone.api.tables.replicas import with_shared_changes
+from trizone.api.tables.tags import TAGS_MAX, tags_of
 from trizone.cluster.catalog.scaling_activities import LEFT_TARGETS
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError, validation
@@ -17,12 +21,8 @@ from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import ScalableTarget, ScalingDimension, Table
 from trizone.router.apis.scaling.listings import POLICY_TYPE, SUSPENSIONS, Body, policy_arn, target_by_arn
 from trizone.router.apis.scaling.protocol import ResourceError
-from trizone.router.context import RequestContext
-from trizone.router.scaling import names
-from trizone.router.scaling.settings import CONFIGURATION, bounded_target, with_action, with_policy
-from trizone.router.tables.replicas import with_shared_changes
+from trizone.router.core.context import RequestContext
 from trizone.router.tables.table_changes import change_table, require_feature
-from trizone.router.tables.tags import TAGS_MAX, tags_of
 
 _Modify = Callable[[ScalableTarget], ScalableTarget | None]
 

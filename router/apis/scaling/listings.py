@@ -6,15 +6,15 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from trizone.api.scaling import names
+from trizone.api.scaling.settings import CONFIGURATION, describe_configuration
 from trizone.cluster.catalog.scaling_activities import ACTIVITIES, LEFT_TARGETS, ScalingActivity, activities_id
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.scaling import targets_in
 from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import ScalableTarget, ScheduledAction
 from trizone.router.apis.scaling.protocol import ResourceError
-from trizone.router.context import RequestContext
-from trizone.router.scaling import names
-from trizone.router.scaling.settings import CONFIGURATION, describe_configuration
+from trizone.router.core.context import RequestContext
 
 Body: TypeAlias = dict[str, Any]
 

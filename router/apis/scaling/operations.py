@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trizone.router.access.permissions import AccessRequest, Arns, Details, Need, request_tags
-from trizone.router.api import Api, OperationSpec, deferred
+from trizone.api.arns import Arns
+from trizone.api.scaling.names import PREFIX, RESOURCE_ID, SERVICE, condition_values, target_arn
+from trizone.api.shapes.model import model
+from trizone.api.shapes.validation import compile_service
+from trizone.router.access.permissions import request_tags
 from trizone.router.apis.scaling import changes, listings
 from trizone.router.apis.scaling.listings import Body
 from trizone.router.apis.scaling.protocol import ResourceError, ScalingProtocol
-from trizone.router.context import RequestContext
-from trizone.router.scaling.names import PREFIX, RESOURCE_ID, SERVICE, condition_values, target_arn
-from trizone.router.shapes.model import model
-from trizone.router.shapes.validation import compile_service
+from trizone.router.core.access_request import AccessRequest, Details, Need
+from trizone.router.core.api import Api, OperationSpec, deferred
+from trizone.router.core.context import RequestContext
 
 _TARGET = "AnyScaleFrontendService"
 _HANDLERS = {

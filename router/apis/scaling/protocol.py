@@ -6,11 +6,11 @@ from typing import Final
 
 import orjson
 
+from trizone.api.arns import Arns
+from trizone.api.http.messages import HttpResponse
+from trizone.api.shapes.validation import OperationShape
 from trizone.dynamo.errors import ApiError
-from trizone.router.access.permissions import Arns
-from trizone.router.http.messages import HttpResponse
-from trizone.router.json_protocol import JsonProtocol
-from trizone.router.shapes.validation import OperationShape
+from trizone.router.core.json_protocol import JsonProtocol
 
 CONTENT_TYPE: Final = b"application/x-amz-json-1.1"
 

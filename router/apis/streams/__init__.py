@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from trizone.router.api import Api
+from trizone.api.shapes.model import shapes
 from trizone.router.apis.discovery import specs_in
-from trizone.router.json_protocol import JsonProtocol
-from trizone.router.shapes.model import shapes
+from trizone.router.core.api import Api
+from trizone.router.core.json_protocol import JsonProtocol
 
 _TARGET = "DynamoDBStreams_20120810"
 STREAMS = Api("dynamodb", JsonProtocol(_TARGET), shapes(_TARGET), specs_in(__name__))

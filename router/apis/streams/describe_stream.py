@@ -10,9 +10,9 @@ from trizone.dynamo.definition.members import key_schema
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table, TableStream
 from trizone.router.access.permissions import on_stream
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
 from trizone.router.streams.identifiers import find_stream, sequence_number, shard_start, stream_arn
 from trizone.router.streams.shards import ListedShard, list_shards
 

@@ -8,10 +8,10 @@ import orjson
 
 from trizone.dynamo.errors import resource_not_found
 from trizone.router.access.permissions import on_stream
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.http.request_weight import SHARD, WEIGHT_MIN, Weight
-from trizone.router.plan import Plan, Work
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
+from trizone.router.core.request_weight import SHARD, WEIGHT_MIN, Weight
 from trizone.router.streams.identifiers import (
     check_age,
     decode_iterator,

@@ -6,13 +6,14 @@ from typing import Any
 
 import orjson
 
+from trizone.api.tables.table_checks import INVALID
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
 from trizone.dynamo.strict import StrictRule
 from trizone.router.access.permissions import on_stream
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Call, Plan, Work
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Plan, Work
 from trizone.router.streams.identifiers import (
     HORIZON,
     RecordPosition,
@@ -24,7 +25,6 @@ from trizone.router.streams.identifiers import (
     trimmed_data,
 )
 from trizone.router.streams.partitions import find_shard, lacks_stream
-from trizone.router.tables.table_checks import INVALID
 
 TIME_MS_MAX = 1 << 62
 CLOCK_SKEW_S = 1.0

@@ -6,13 +6,14 @@ from typing import Any
 
 import orjson
 
+from trizone.api.arns import parse_stream_arn
+from trizone.api.tables.attachments import stream_owners
 from trizone.cluster.catalog.topology import Topology
 from trizone.router.access.permissions import on_streams
-from trizone.router.api import OperationSpec
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
-from trizone.router.streams.identifiers import parse_stream_arn, readable_streams, stream_arn
-from trizone.router.tables.attachments import stream_owners
+from trizone.router.core.api import OperationSpec
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Plan, Work
+from trizone.router.streams.identifiers import readable_streams, stream_arn
 from trizone.router.tables.table_lookup import look_up, own_table_name
 
 STREAMS_MAX = 100

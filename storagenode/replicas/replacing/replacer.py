@@ -11,13 +11,13 @@ from typing import Final
 
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.membership import Membership
+from trizone.storagenode.core.store_errors import DAMAGE, is_out_of_space
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.replacing.causes import RULES, Cause, Resumption, Room
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import STEP_IDS, IdReader
-from trizone.storagenode.storage.errors import DAMAGE, is_out_of_space
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import Restoration, Staged, Store, StoreBroken, StoreError, StoreFull
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from math import inf
 
-from trizone.storagenode.log.errors import LogBroken, LogCorrupt
+from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import swap_in

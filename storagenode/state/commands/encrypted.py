@@ -10,10 +10,10 @@ from typing import Final
 
 from trizone.cluster.encryption.envelope import EnvelopeError, TableCipher
 from trizone.replication.messages import NORMAL, Entry
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.state import lineage
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.errors import StoreBroken
 
 ENCRYPTED: Final = 2
 _STAY_PLAIN: Final = (commands.SCHEMA, lineage.SEAL)

@@ -25,6 +25,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import write_units
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.errors import unavailable
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.state.commands.codec import encode_write
 from trizone.storagenode.state.commands.transaction_groups import PreparesCommand, encode_group
 from trizone.storagenode.state.commands.transactions import Mark, PrepareCommand, encode_prepare
@@ -39,7 +40,6 @@ from trizone.storagenode.state.writes.evaluation import Changed, Refused, decide
 from trizone.storagenode.state.writes.metering import UNMETERED
 from trizone.storagenode.state.writes.operation_ids import tagged
 from trizone.storagenode.state.writes.results import Write, reply_of_all, reply_of_sizes, resting_on_all
-from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.store import StoreBroken
 
 PREPARE_MS_MAX: Final = 60_000

@@ -14,9 +14,9 @@ from functools import partial
 from typing import Protocol
 
 from trizone.cluster.runtime.disk import Disk
+from trizone.storagenode.core.store_errors import StoreBroken, StoreFull, is_out_of_space
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, Meta, freed_pages, read_meta
 from trizone.storagenode.storage.checkpoints.record import describe, read_record, remove_record, write_record
-from trizone.storagenode.storage.errors import StoreBroken, StoreFull, is_out_of_space
 
 
 class PinnedState(Protocol):

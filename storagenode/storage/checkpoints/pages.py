@@ -6,7 +6,7 @@ import struct
 from typing import Final, NamedTuple
 
 from trizone.cluster.runtime.disk import File
-from trizone.storagenode.storage.errors import StoreBroken
+from trizone.storagenode.core.store_errors import StoreBroken
 
 DATA_FILE: Final = "data.mdb"
 """LMDB's name for the one file of an environment."""

@@ -14,9 +14,9 @@ from typing import Final
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.files import read_file
 from trizone.dynamo.checksum import crc32
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, Meta, read_roots, write_metas
-from trizone.storagenode.storage.errors import StoreBroken
 
 RECORD_FILE: Final = "checkpoint"
 _VERSION: Final = 1

@@ -6,9 +6,9 @@ store can be opened if one is damaged.
 
 from __future__ import annotations
 
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys, record_in
-from trizone.storagenode.storage.errors import StoreBroken
 from trizone.storagenode.storage.integrity.verified_reads import Transaction
 
 

@@ -19,8 +19,8 @@ from itertools import islice
 from typing import Final
 
 from trizone.dynamo.checksum import crc32
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import StoreBroken
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction, rows_from
 
 GROUPS: Final = {

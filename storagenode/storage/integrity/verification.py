@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from trizone.dynamo.codec import CorruptItem
-from trizone.storagenode.storage.errors import StoreBroken
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Store
 

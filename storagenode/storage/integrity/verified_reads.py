@@ -15,8 +15,8 @@ from typing import Any, Final, TypeAlias
 
 import lmdb
 
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import StoreBroken
 
 Transaction: TypeAlias = Any
 """LMDB's, or that of a `MemoryEnvironment`. LMDB's type hints do not say that its cursors give bytes."""

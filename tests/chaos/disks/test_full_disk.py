@@ -181,7 +181,7 @@ def leaders(data):
 STORES = """
 import os, sys
 from trizone.cluster.runtime.local_disk import LocalDisk
-from trizone.storagenode.storage.errors import is_out_of_space
+from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 stores = LmdbStores(LocalDisk(), sys.argv[1] + "/partitions", sys.argv[1] + "/trash", lambda: 0)
 old = stores.open(1, 1)

@@ -8,10 +8,10 @@ from tests.integration.api.streams import all_records, create, failure, key
 from tests.integration.threaded_services import ThreadedServices, client_of
 from tests.support.operations import OPERATIONS
 from tests.support.samples.access import HERE, topology
+from trizone.cluster.security.credentials import Credentials, KnownKey
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.router.access.authorization import check_access
-from trizone.router.access.credentials import Credentials, KnownKey
 
 OLD, NEW = "000000000000", "123456789012"
 

@@ -14,9 +14,9 @@ from trizone.autoadmin.calls.audited import AUDITED
 from trizone.cluster.clients.commands import Throttling
 from trizone.cluster.monitoring.log_lines import AUDIT_LOGGER
 from trizone.cluster.net.transport import Handlers
+from trizone.cluster.security.credentials import KnownKey
 from trizone.dynamo.access.user import User
 from trizone.errors import AccessError
-from trizone.router.access.credentials import KnownKey
 from trizone.toolkit.client.kept_records import audit_records
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint

@@ -8,7 +8,7 @@ from tests.integration.threaded_services import ThreadedServices
 from trizone.cluster.requests.executor import Executor
 from trizone.router import gateway
 from trizone.router.apis.dynamodb import batch_write_item
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 
 MEMBERS = 6
 

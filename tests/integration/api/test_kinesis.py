@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 from tests.support.fakes.kinesis import FakeKinesis
 from tests.support.launching import eventually
 from trizone import Cluster
-from trizone.router.access.permissions import Arns
+from trizone.api.arns import Arns
 from trizone.router.admin.policy_lint import policy_warnings
 from trizone.router.apis.dynamodb import DYNAMODB
 

@@ -14,12 +14,12 @@ from trizone import Cluster
 from trizone.cli.requests import Watcher
 from trizone.cluster.monitoring import traffic, usage_feed
 from trizone.cluster.monitoring.kept_requests import KeptQuery
+from trizone.cluster.security.credentials import KnownKey
 from trizone.console.model import forms
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.errors import AccessError
 from trizone.router import gateway
-from trizone.router.access.credentials import KnownKey
 from trizone.toolkit.client.kept_records import kept_requests
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint

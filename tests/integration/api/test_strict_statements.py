@@ -7,9 +7,9 @@ import pytest
 from tests.support.endpoint import VALIDATION, n, new_table, refused, s
 from tests.support.strict import both_positions
 from trizone import Cluster
+from trizone.api.partiql.next_token import fingerprint
 from trizone.dynamo.strict import StrictRule
 from trizone.router.items import statement_reads
-from trizone.router.partiql.next_token import fingerprint
 
 pytestmark = pytest.mark.extended
 

@@ -13,6 +13,8 @@ from msgspec.structs import replace
 from tests.support.launching import eventually, running
 from tests.support.samples import stacks as samples
 from trizone.__main__ import main
+from trizone.api.stacks.model import Stack
+from trizone.api.stacks.store import unpack
 from trizone.cluster.archive.catalog_copy import copy_of
 from trizone.cluster.archive.keys import unlock_with
 from trizone.cluster.runtime.clock import SystemClock
@@ -21,8 +23,6 @@ from trizone.cluster.stack_rows import stack_rows
 from trizone.operator_tools.backup.copies import latest_state, open_archive
 from trizone.operator_tools.backup.rows import RelayedRows
 from trizone.operator_tools.backup.stacks import read_stacks
-from trizone.router.stacks.model import Stack
-from trizone.router.stacks.store import unpack
 from trizone.toolkit.client import connect
 
 

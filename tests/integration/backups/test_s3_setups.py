@@ -20,9 +20,9 @@ from trizone.cluster.objects.storage import ConfiguredStorage
 from trizone.cluster.objects.store import StoreUnavailableError
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.settings import Settings
+from trizone.formats.export_lines import RecordPage
+from trizone.formats.export_writer import ExportState, ExportWriter
 from trizone.formats.manifests import FILES, Export, data_files
-from trizone.router.jobs.table_scan import RecordPage
-from trizone.router.transfers.export_writer import ExportState, ExportWriter
 
 pytestmark = pytest.mark.extended
 
@@ -163,7 +163,7 @@ async def test_an_incomplete_listing_by_the_full_prefix_is_an_error(settings, bu
 
 @pytest.mark.parametrize(("bucket", "resumed_at"), [("plain", b"2"), ("write-only", b"")])
 async def test_an_interrupted_export_resumes_or_starts_over(settings, monkeypatch, bucket, resumed_at):
-    monkeypatch.setattr("trizone.router.transfers.export_writer.FILE_BYTES", 1)
+    monkeypatch.setattr("trizone.formats.export_writer.FILE_BYTES", 1)
     store = ConfiguredStorage(Settings(cluster_id="c", **settings)).bucket(bucket)
     export = Export(arn=":table/t/export/resumed", table_id="t", started=0, time=0, bucket=bucket)
     saved, starts, random = [], [], SeededRandom(1)

@@ -40,7 +40,7 @@ async def test_a_bucket_behaves_like_a_folder(server):
 
 
 def test_an_export_continues_after_the_server_was_killed(server, monkeypatch):
-    monkeypatch.setattr("trizone.router.transfers.export_writer.FILE_BYTES", 1)
+    monkeypatch.setattr("trizone.formats.export_writer.FILE_BYTES", 1)
     monkeypatch.setattr("trizone.router.jobs.table_scan.PAGE_ROWS", 10)
     server.client.create_bucket(Bucket="data")
     server.client.put_object(Bucket="data", Key="in/")

@@ -19,10 +19,9 @@ from trizone import Cluster
 from trizone.__main__ import main
 from trizone.cluster.objects.folder import FolderStore
 from trizone.cluster.runtime.clock import SystemClock
-from trizone.formats.export_lines import ItemChange
+from trizone.formats.export_lines import ItemChange, RecordPage
+from trizone.formats.export_writer import ExportState, ExportWriter
 from trizone.formats.manifests import Export
-from trizone.router.jobs.table_scan import RecordPage
-from trizone.router.transfers.export_writer import ExportState, ExportWriter
 from trizone.toolkit.client.router_client import RouterClient
 
 

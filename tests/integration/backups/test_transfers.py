@@ -60,7 +60,7 @@ def md5(path):
 
 @pytest.mark.parametrize("kind", ["DYNAMODB_JSON", "ION"])
 def test_an_export_has_dynamodbs_layout_and_imports_again(client, bucket, kind, monkeypatch):
-    monkeypatch.setattr("trizone.router.transfers.export_writer.FILE_BYTES", 100)
+    monkeypatch.setattr("trizone.formats.export_writer.FILE_BYTES", 100)
     table = new_table(client, 20)
     request = {"TableArn": table, "S3Bucket": bucket.name, "S3Prefix": "a b/", "ExportFormat": kind}
     export = ended(client, client.export_table_to_point_in_time(**request))

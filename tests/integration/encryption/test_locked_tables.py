@@ -21,7 +21,7 @@ from tests.support.fakes.kinesis import FakeKinesis
 from tests.support.launching import eventually
 from tests.support.samples.stacks import TTL, table, template
 from trizone import Cluster
-from trizone.router.catalog import RouterCatalog
+from trizone.router.core.catalog import RouterCatalog
 
 pytestmark = pytest.mark.extended
 

@@ -14,8 +14,8 @@ from trizone import Cluster
 from trizone.dynamo.expressions import update
 from trizone.dynamo.indexes import IndexProjection
 from trizone.router.apis.dynamodb import get_item, put_item, transact_write_items
+from trizone.router.core.plan import Immediate, Work
 from trizone.router.faults import api as faults_api
-from trizone.router.plan import Immediate, Work
 from trizone.scenario import experiment, table_reading
 from trizone.scenario.definition import shipped
 from trizone.scenario.timeline import FaultTimeline

@@ -9,7 +9,7 @@ from tests.support.samples.access import HERE, account
 from trizone.cluster.encryption.key_file import change_keys, create_key_file, new_key
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.dynamo.errors import ApiError
-from trizone.router.access.principal import Principal
+from trizone.router.core.principal import Principal
 
 
 class EnforcingRegions(Regions):

@@ -12,7 +12,7 @@ from tests.support.samples.autoadmin import sample_table
 from trizone.dynamo.regions import REQUEST_S, made_global, settings_of
 from trizone.dynamo.table import ReplicaRequest
 from trizone.replicator.shared_settings import with_request_served
-from trizone.router.replica_calls import describe_replica, invoke_in_replica
+from trizone.router.regions.replica_calls import describe_replica, invoke_in_replica
 
 pytestmark = pytest.mark.extended
 

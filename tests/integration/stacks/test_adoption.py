@@ -131,8 +131,8 @@ def test_a_retained_table_only_gives_a_warning(stack, cluster, tmp_path):
 
 
 def test_a_retained_table_gives_a_warning_after_its_stack_is_forgotten(stack, cluster, tmp_path, monkeypatch):
-    for module in ("stacks.store", "apis.cloudformation.request"):
-        monkeypatch.setattr(f"trizone.router.{module}.DELETED_KEPT", 1)
+    for module in ("api.stacks.store", "router.apis.cloudformation.request"):
+        monkeypatch.setattr(f"trizone.{module}.DELETED_KEPT", 1)
     (file := tmp_path / f"{stack.name}.json").write_text(template(Orders=table(policies={"DeletionPolicy": "Retain"})))
     retained = cluster.deploy(file).tables["Orders"]
     stack.api.delete_stack(StackName=stack.name)

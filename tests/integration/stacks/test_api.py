@@ -15,10 +15,10 @@ from tests.integration.stacks.driver import StackDriver, refusal
 from tests.integration.threaded_services import ThreadedServices
 from tests.support.samples.access import allow, policy
 from tests.support.samples.stacks import table, template
+from trizone.api.stacks import model, store
+from trizone.cluster.security.credentials import KnownKey
 from trizone.dynamo.access.user import User
-from trizone.router.access.credentials import KnownKey
 from trizone.router.apis.cloudformation import descriptions, request
-from trizone.router.stacks import model, store
 from trizone.router.stacks.calls import StackCalls
 
 PLAIN = template(Orders=table())

@@ -19,10 +19,11 @@ from tests.support.samples.stacks import (
     template,
     units,
 )
+from trizone.api.stacks import store
+from trizone.api.stacks.store import StackStore
 from trizone.dynamo.errors import resource_in_use, unavailable
-from trizone.router.stacks import calls, store
+from trizone.router.stacks import calls
 from trizone.router.stacks.calls import StackCalls
-from trizone.router.stacks.store import StackStore
 
 pytestmark = pytest.mark.extended
 

@@ -11,10 +11,11 @@ from botocore.exceptions import ClientError
 from tests.integration.stacks.driver import ITEM, StackDriver, refusal
 from tests.support.launching import eventually
 from tests.support.samples.stacks import RECOVERY, STREAM, mapping, table, template
-from trizone.router.catalog import RouterCatalog
-from trizone.router.stacks import calls, operation, store
+from trizone.api.stacks import store
+from trizone.api.stacks.store import StackStore
+from trizone.router.core.catalog import RouterCatalog
+from trizone.router.stacks import calls, operation
 from trizone.router.stacks.calls import StackCalls
-from trizone.router.stacks.store import StackStore
 
 OLD = {"Orders": table(), "Changed": table(), "Removed": table()}
 NEW = {"Orders": table("other"), "Changed": table(indexes=["one"], **STREAM, **RECOVERY), "Audit": mapping("Changed")}

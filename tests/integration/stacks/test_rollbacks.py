@@ -15,10 +15,10 @@ from tests.support.samples import access
 from tests.support.samples.stacks import RECOVERY, STREAM, TTL, mapping, scaling_policy, table, target, template, units
 from tests.support.strict import both_positions
 from trizone import Cluster
+from trizone.cluster.security.credentials import KnownKey
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError, unavailable, validation
 from trizone.dynamo.strict import StrictRule
-from trizone.router.access.credentials import KnownKey
 from trizone.router.apis.lambda_.shapes import check_members
 from trizone.router.stacks.calls import StackCalls
 

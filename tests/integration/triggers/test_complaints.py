@@ -19,8 +19,8 @@ from tests.integration.threaded_services import ThreadedServices, client_of
 from tests.support.invoke_server import InvokeServer, keys_of
 from tests.support.launching import eventually, is_alive, pids_of, running
 from trizone import Cluster
+from trizone.api import mapping_options as options
 from trizone.router.triggers import invoke
-from trizone.router.triggers import mapping_options as options
 from trizone.toolkit.client.mappings import MappingClient
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint

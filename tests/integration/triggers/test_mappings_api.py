@@ -16,12 +16,12 @@ from tests.support.launching import eventually
 from tests.support.samples.access import allow, policy
 from trizone import Cluster
 from trizone.cluster.catalog import mappings as catalog_mappings
+from trizone.cluster.consumer.progress_table import ProgressTable
+from trizone.cluster.security.credentials import KnownKey
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.router.access.credentials import KnownKey
 from trizone.router.triggers import mappings, status
-from trizone.router.triggers.progress_table import ProgressTable
 from trizone.toolkit.client.mappings import MappingClient
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from tests.support.launching import eventually
+from trizone.cluster.consumer import progress_table
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import partition_hash
 from trizone.dynamo.triggers.failures import Failure
 from trizone.dynamo.triggers.progress import MappingProgress
-from trizone.router.triggers import progress_table
 
 
 @pytest.fixture

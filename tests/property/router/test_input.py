@@ -13,8 +13,8 @@ from tests.support.fakes.gateway import HTTP_WORDS, gateway
 from tests.support.fakes.router_http import Client, post
 from tests.support.operations import TARGETS
 from tests.support.tiers import examples
-from trizone.router.http.messages import HttpRequest, HttpResponse
-from trizone.router.shapes.model import model
+from trizone.api.http.messages import HttpRequest, HttpResponse
+from trizone.api.shapes.model import model
 
 KNOWN = sorted(
     {

@@ -11,14 +11,14 @@ import pytest
 
 from tests.support.fakes.gateway import NoNodes, Unchangeable, gateway_of
 from tests.support.fakes.router import settle
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import FaultState, FaultStatus
 from trizone.cluster.faults.model import Fault
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.errors import unavailable
 from trizone.router import gateway as gateway_module
-from trizone.router import json_steps
-from trizone.router.http.messages import HttpRequest
+from trizone.router.core import json_steps
 
 FAULTS = [
     None,

@@ -9,17 +9,17 @@ from hypothesis import strategies as st
 
 from tests.support.fakes.router import table
 from tests.support.samples.value_strategies import written_values
+from trizone.api.partiql.parse import parse
+from trizone.api.partiql.planning import plan_select
+from trizone.api.partiql.spans import Spans
+from trizone.api.partiql.statements import Select
+from trizone.api.partiql.words import FUNCTIONS, KEYWORDS
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import KeySchema
 from trizone.dynamo.values import AttributeValue, canonical_value
-from trizone.router.partiql.parse import parse
-from trizone.router.partiql.planning import plan_select
-from trizone.router.partiql.spans import Spans
-from trizone.router.partiql.statements import Select
-from trizone.router.partiql.words import FUNCTIONS, KEYWORDS
 from trizone.router.reads.read_target import ReadTarget
 
 _PIECES = (

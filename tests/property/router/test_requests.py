@@ -14,8 +14,8 @@ from tests.support.fakes.gateway import NoNodes, Unchangeable, gateway_of
 from tests.support.fakes.router_plans import TABLES
 from tests.support.operations import BUILT
 from tests.support.tiers import examples
-from trizone.router.http.messages import HttpRequest, HttpResponse
-from trizone.router.shapes.model import model
+from trizone.api.http.messages import HttpRequest, HttpResponse
+from trizone.api.shapes.model import model
 
 SERVICES = model()["services"]
 # Where both services name a shape alike, DynamoDB's is as good: requests only have to be almost right.

@@ -37,7 +37,7 @@ LINES = [b'{"Item":{"id":{"N":"%d"}}}' % number for number in range(COUNT)]
 @pytest.fixture(autouse=True)
 def _small_steps(monkeypatch):
     monkeypatch.setattr("trizone.router.transfers.file_load.BATCH_ROWS", 7)
-    monkeypatch.setattr("trizone.router.transfers.export_writer.FILE_BYTES", 1_000)
+    monkeypatch.setattr("trizone.formats.export_writer.FILE_BYTES", 1_000)
     monkeypatch.setattr("trizone.router.jobs.table_scan.PAGE_ROWS", 15)
 
 

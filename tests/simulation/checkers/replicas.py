@@ -15,7 +15,7 @@ from trizone.dynamo.table import decode_table
 from trizone.dynamo.values import load
 from trizone.replication.messages import NORMAL, Entry
 from trizone.scenario.checkers.history import Value
-from trizone.storagenode.log.errors import LogError
+from trizone.storagenode.core.log_errors import LogError
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.clock_history import FloorCommand
 from trizone.storagenode.state.commands import codec as commands

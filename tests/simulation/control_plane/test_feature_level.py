@@ -14,7 +14,7 @@ from trizone.cluster.features import SUPPORTED_LEVEL
 LONG_ENOUGH = SETTLE_SECONDS + 5
 NEWEST = (SUPPORTED_LEVEL, SUPPORTED_LEVEL)
 REPORTERS = {
-    "storage node": "trizone.storagenode.admin_session.SUPPORTED_LEVEL",
+    "storage node": "trizone.storagenode.control.admin_session.SUPPORTED_LEVEL",
     "router": "trizone.cluster.clients.catalog.SUPPORTED_LEVEL",
     "auto-admin": "trizone.autoadmin.consensus.gathering.SUPPORTED_LEVEL",
 }

@@ -15,7 +15,7 @@ from trizone.cluster.catalog import convert
 from trizone.cluster.catalog.encoder import CatalogEncoder
 from trizone.cluster.catalog.topology import CatalogUpdate
 from trizone.cluster.wire import common_pb2
-from trizone.storagenode import replica_reports
+from trizone.storagenode.control import replica_reports
 
 
 def test_a_new_role_is_reported_at_once_and_new_items_with_the_next_scan():

@@ -17,7 +17,7 @@ from tests.simulation.harness.leases import Leases
 from tests.simulation.harness.snapshot_cluster import run
 from tests.support.simulated.process import current_process
 from trizone.replication.effects import NOTHING
-from trizone.storagenode.admin_session import AdminSession
+from trizone.storagenode.control.admin_session import AdminSession
 from trizone.storagenode.replicas.hosted import HostedReplica
 
 ROOMY_LOG = {"log_segment_bytes": 8 << 20, "log_bytes_max": 1 << 30}

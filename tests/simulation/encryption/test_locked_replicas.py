@@ -24,7 +24,7 @@ from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.snapshot_cluster import SMALL, run
 from tests.simulation.splits.steps import active, filled, finished, order
 from trizone.cluster.wire import admin_pb2
-from trizone.storagenode import replica_reports
+from trizone.storagenode.control import replica_reports
 from trizone.storagenode.snapshots.source import IDLE_FULL_SECONDS
 from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.release import Release

@@ -15,8 +15,8 @@ import lmdb
 from tests.simulation.checkers.replicas import replicas_of, topology_of
 from tests.simulation.harness.stores import first_item_keys
 from trizone.cluster.catalog.topology import PartitionState
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.storage.errors import StoreBroken
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 if TYPE_CHECKING:

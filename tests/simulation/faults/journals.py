@@ -13,6 +13,7 @@ import orjson
 from tests.simulation.faults.between_regions import CLOCKS_APART, BetweenRegions
 from tests.simulation.harness.region_cluster import RegionCluster
 from tests.support.simulated.process import current_process
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
@@ -21,7 +22,6 @@ from trizone.replicator.strong.applier import JournalApplier
 from trizone.replicator.strong.journal import OwnedJournal
 from trizone.replicator.strong.ownership import RENEW_INTERVAL_S, JournalOwnership
 from trizone.replicator.strong.store import JournalStore
-from trizone.router.http.messages import HttpRequest
 
 WEIGHTS: Final = {
     "region cut off": 3.0,

@@ -15,8 +15,8 @@ from tests.simulation.harness.cluster import CLUSTER_ID, SimulatedCluster
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.keys import HASH_SIZE, next_key
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.storage.errors import DAMAGE
 
 SUDDEN: Final = (
     *("kill node", "power loss", "power loss while writing", "kill while writing", "clean stop", "kill auto-admin"),

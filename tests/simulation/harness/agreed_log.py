@@ -14,11 +14,11 @@ from tests.simulation.harness.keys import cipher_of
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.dynamo.table import decode_table
 from trizone.replication.messages import MEMBERSHIP, NORMAL, Entry
+from trizone.storagenode.core.store_errors import StoreError
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.commands.codec import SCHEMA
 from trizone.storagenode.state.commands.encrypted import ENCRYPTED, decrypt_payload, may_show_items
 from trizone.storagenode.state.lineage import SEAL, SealCommand, decode_seal
-from trizone.storagenode.storage.errors import StoreError
 
 
 class AgreedLog:

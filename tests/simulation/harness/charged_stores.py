@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import closing
 
 from tests.support.simulated.stores import MemoryRestoration
+from trizone.storagenode.core.store_errors import StoreFull
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import StoreFull
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.memory_store import MemoryStore
 

@@ -11,7 +11,7 @@ import orjson
 from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.harness.keys import REFUSED
 from tests.simulation.workloads.client import Reply
-from trizone.router.http.messages import HttpRequest, HttpResponse
+from trizone.api.http.messages import HttpRequest, HttpResponse
 
 TRIES = 4
 TIMEOUT_RANGE_S = (0.5, 5.0)

@@ -31,15 +31,15 @@ from tests.support.simulated.machine import CutShort, SeededRandom, SimulatedClo
 from tests.support.simulated.objects import MemoryObjectStorage
 from tests.support.simulated.process import Process
 from tests.support.simulated.stores import MemoryStores
+from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.blocks.scratch import Scratch
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.dynamo.errors import ApiError
-from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.router.service import Router
-from trizone.storagenode.log.errors import LogError, LogFull
+from trizone.storagenode.core.log_errors import LogError, LogFull
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage.store import StoreError, Stores

@@ -15,10 +15,10 @@ from functools import wraps
 from unittest.mock import patch
 
 from tests.simulation.harness.network import SimulatedStream
+from trizone.api.http.connection import HttpConnection
 from trizone.cluster.requests import lane
 from trizone.dynamo import codec
 from trizone.router.gateway import Gateway
-from trizone.router.http.connection import HttpConnection
 from trizone.storagenode.state.partition import PartitionMachine
 
 MEGABYTE = 1e6

@@ -13,10 +13,10 @@ from bench.heat import keys
 from tests.simulation.harness import cluster as simulated
 from tests.support.endpoint import new_table
 from tests.support.simulated.virtual_loop import run_virtual
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.catalog.splits import split_summary
 from trizone.cluster.runtime.cpu import CpuUse
 from trizone.dynamo.keys import partition_hash
-from trizone.router.http.messages import HttpRequest
 
 RATE = 10
 

@@ -15,9 +15,9 @@ from tests.support.simulated.process import Process
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
 from trizone.cluster.requests import executor
-from trizone.router.http import fair_queue
-from trizone.storagenode.requests import RouterConnection
-from trizone.storagenode.serving.backlog import Backlog
+from trizone.router.queueing import fair_queue
+from trizone.storagenode.connections.backlog import Backlog
+from trizone.storagenode.connections.router_connection import RouterConnection
 
 SCANS, LARGE_PUTS = 0, 1
 SEEDS = tiered([SCANS], slow=(*range(len(KINDS)), *OVERLOAD_FAILED), soak=range(4 * len(KINDS)))

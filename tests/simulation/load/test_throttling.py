@@ -11,7 +11,7 @@ from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.harness.shape import Shape
 from tests.support.endpoint import new_table
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.router.http.messages import HttpRequest
+from trizone.api.http.messages import HttpRequest
 
 pytestmark = pytest.mark.extended
 

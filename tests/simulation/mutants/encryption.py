@@ -13,6 +13,7 @@ from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.log.segments import Segments
 from trizone.storagenode.replicas import hosted as hosting
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -22,7 +23,6 @@ from trizone.storagenode.snapshots import trimmer
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage import encrypted_rows, layout, lmdb_store
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.errors import StoreBroken
 from trizone.storagenode.upkeep import scrub
 from trizone.storagenode.upkeep.locking import Locking
 

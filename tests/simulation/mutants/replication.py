@@ -30,15 +30,15 @@ from trizone.replication.heartbeats import BeatReply, LeaderBeats
 from trizone.replication.leadership import Leadership
 from trizone.replication.messages import Append, AppendReply, Entry, VoteRequest
 from trizone.replication.replica import Replica
-from trizone.router.context import RequestContext
-from trizone.storagenode.catalog_updates import CatalogUpdates
+from trizone.router.core.context import RequestContext
+from trizone.storagenode.connections.router_connection import Responder
+from trizone.storagenode.control.catalog_updates import CatalogUpdates
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
 from trizone.storagenode.replicas.peers import Peers, replica_on
-from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.state.partition import Answer, Decision, PartitionMachine

@@ -13,7 +13,7 @@ from trizone.cluster.ledger import ItemLocation
 from trizone.cluster.settlement import finish_calls
 from trizone.cluster.wire import storage_pb2
 from trizone.router.apis.dynamodb import transact_write_items
-from trizone.router.context import RequestContext
+from trizone.router.core.context import RequestContext
 from trizone.router.transactions import reads as transaction_reads
 from trizone.router.transactions.coordinator import Coordinator, TransactionIdentity
 from trizone.router.transactions.requests import Part, Read, judge_reads

@@ -13,12 +13,12 @@ from tests.simulation.mutants.replication import patched
 from tests.simulation.scenarios.scenario import Mutate
 from tests.simulation.scenarios.triggers import TriggersPlan, run_triggers
 from trizone.cluster.consumer.lease import Lease
+from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.cluster.consumer.shard_worker import ShardWorker
 from trizone.cluster.consumer.term import Term
 from trizone.dynamo.triggers import batches
 from trizone.dynamo.triggers.cursor import FINISHED, ShardCursor
 from trizone.dynamo.triggers.delivery import Delivery
-from trizone.router.triggers.progress_table import ProgressTable
 
 SPLITTING: Final = TriggersPlan(
     seconds=8.0,

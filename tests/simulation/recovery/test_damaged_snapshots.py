@@ -9,9 +9,9 @@ from tests.simulation.harness.replicas import follower, installed, leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, flip_row
 from tests.support.tiers import tiered
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import StoreBroken
 from trizone.storagenode.storage.snapshot_folder import SnapshotWriter
 
 pytestmark = pytest.mark.extended

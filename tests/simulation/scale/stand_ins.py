@@ -20,10 +20,10 @@ from trizone.cluster.net.transport import Handlers, TransportError
 from trizone.cluster.timekeeping import keeper
 from trizone.cluster.wire import common_pb2, node_pb2, replication_pb2
 from trizone.replication.timing import Timing
-from trizone.storagenode.admin_session import AdminSession
+from trizone.storagenode.control.admin_session import AdminSession
+from trizone.storagenode.control.reports import NodeState
 from trizone.storagenode.replicas.appends import append_from_wire
 from trizone.storagenode.replicas.links import METHOD
-from trizone.storagenode.reports import NodeState
 
 ELECTION_S, COPY_S = 1.0, 1.0
 """How long a partition has no leader, and how long a new replica takes to vote."""

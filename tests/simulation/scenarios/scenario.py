@@ -29,7 +29,7 @@ from tests.simulation.harness.trace import Trace
 from tests.simulation.harness.work_costs import charged_work
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.catalog.topology import MembershipChange
-from trizone.storagenode.storage.errors import DAMAGE
+from trizone.storagenode.core.store_errors import DAMAGE
 
 START_SECONDS = 10.0
 SERVES_AGAIN_SECONDS = 5.0

@@ -11,7 +11,7 @@ from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import make_table, started
 from tests.simulation.workloads.items import TABLE, row_of, table_definition
-from trizone.router.http.messages import HttpRequest
+from trizone.api.http.messages import HttpRequest
 
 KEYS = [{"k": {"S": "shelf"}, "s": {"S": place}} for place in "abc"]
 ON = [{"TableName": TABLE, "Key": key} for key in KEYS]

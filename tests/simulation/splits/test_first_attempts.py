@@ -12,10 +12,10 @@ from tests.simulation.checkers.replicas import converged
 from tests.simulation.harness.client import numbered
 from tests.simulation.splits.shelf import ADDS, STATEMENTS, TRANSACTION, batch, numbers, split, start
 from tests.support.simulated.virtual_loop import run_virtual
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import PartitionSplitError
-from trizone.router.http.messages import HttpRequest
 from trizone.router.request_handler import RequestHandler
 
 pytestmark = pytest.mark.extended

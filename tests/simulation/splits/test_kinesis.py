@@ -12,9 +12,9 @@ from tests.simulation.harness.splitting_table import run_splitting
 from tests.support.fakes.kinesis import FakeKinesis
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import _internal_table
+from trizone.cluster.consumer.progress_table import PURPOSE
 from trizone.cluster.features import Feature
 from trizone.cluster.net.aws_client import AwsClient
-from trizone.router.triggers.progress_table import PURPOSE
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import layout
 

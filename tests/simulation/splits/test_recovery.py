@@ -14,10 +14,10 @@ from tests.simulation.checkers.replicas import replicas_of
 from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.splits.steps import active, filled, finished, follower_node, leader, order, replicas, split, until
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.splits.live_copy import LiveCopy
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import StoreBroken
 from trizone.storagenode.storage.row_sums import ALL
 
 pytestmark = pytest.mark.extended

@@ -11,7 +11,7 @@ import pytest
 
 from tests.simulation.harness.replicas import damage_snapshots, follower, installed, leader, numbers, replica
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
-from trizone.storagenode.log.errors import LogBroken
+from trizone.storagenode.core.log_errors import LogBroken
 from trizone.storagenode.replicas.health import Damage
 
 pytestmark = pytest.mark.extended

@@ -24,8 +24,8 @@ from trizone.cluster.runtime.executor import InlineExecutor
 from trizone.cluster.runtime.files import read_file
 from trizone.replication.election import Doubt
 from trizone.replication.roll_call import RollCall
-from trizone.storagenode.identity import accept_loss
-from trizone.storagenode.replica_reports import problem_of
+from trizone.storagenode.control.replica_reports import problem_of
+from trizone.storagenode.core.identity import accept_loss
 from trizone.storagenode.replicas import peers
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.storage.stop_files import UNSTEADY_MAX

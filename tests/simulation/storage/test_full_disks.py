@@ -15,8 +15,8 @@ import pytest
 from tests.simulation.harness.charged_stores import ChargedStores
 from tests.simulation.harness.replicas import follower, leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
-from trizone.router.http.messages import HttpRequest
-from trizone.storagenode.log.errors import LogCorrupt
+from trizone.api.http.messages import HttpRequest
+from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.snapshots.copier import SnapshotCopier

@@ -11,10 +11,10 @@ import pytest
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from trizone.storagenode.control.replica_reports import problem_of
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
-from trizone.storagenode.health_file import HealthFile
-from trizone.storagenode.replica_reports import problem_of
 from trizone.storagenode.replicas.health import Damage, ReplicaHealth
+from trizone.storagenode.replicas.health_file import HealthFile
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification

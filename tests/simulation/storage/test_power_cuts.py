@@ -6,8 +6,8 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness.snapshot_cluster import run
+from trizone.storagenode.control.replica_reports import replica_report
 from trizone.storagenode.node import Seams
-from trizone.storagenode.replica_reports import replica_report
 from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.space.disk_space import DiskSpace

@@ -12,8 +12,8 @@ import pytest
 
 from tests.simulation.harness.replicas import damage_snapshots, follower, leader, numbers, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, SnapshotCluster, run
+from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.dynamo.keys import partition_hash
-from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.storagenode.replicas.applier import GATHER_SECONDS
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.health import HealthState

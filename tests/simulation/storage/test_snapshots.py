@@ -14,9 +14,9 @@ import pytest
 from tests.simulation.harness.replicas import MANY, follower, installed, leader, replica
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
 from tests.support.tiers import tiered
+from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.cluster.runtime.ballast import PIECES
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
-from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.source import IDLE_SECONDS, SnapshotSource

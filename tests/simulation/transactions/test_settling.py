@@ -9,7 +9,7 @@ import pytest
 
 from tests.simulation.checkers.bank import marks_left
 from tests.simulation.harness.snapshot_cluster import TABLE, run
-from trizone.router.http.messages import HttpRequest
+from trizone.api.http.messages import HttpRequest
 from trizone.router.transactions.keep_alive import SECONDS_MAX
 
 pytestmark = pytest.mark.extended

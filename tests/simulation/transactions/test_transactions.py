@@ -20,7 +20,7 @@ from tests.simulation.scenarios.bank import FREE_SECONDS, Plan, run_bank, start
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import distinct, tiered
-from trizone.router.http.messages import HttpRequest, HttpResponse
+from trizone.api.http.messages import HttpRequest, HttpResponse
 
 pytestmark = pytest.mark.extended
 

@@ -28,11 +28,11 @@ from trizone.replication.effects import HardState
 from trizone.replication.heartbeats import BeatReply
 from trizone.replication.log import LogSummary
 from trizone.replication.messages import Append, AppendReply, Entry, VoteReply
-from trizone.storagenode import identity
+from trizone.storagenode.core import identity
 from trizone.storagenode.node import Seams, StorageNode
-from trizone.storagenode.replica_orders import InitialState, founders
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.orders import InitialState, founders
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Store
 

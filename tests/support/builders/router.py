@@ -16,13 +16,13 @@ from trizone.cluster.objects.storage import ConfiguredStorage
 from trizone.cluster.requests.executor import CallRunner, Executor
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.pace import JobSteps, TimeShare
+from trizone.cluster.runtime.step_runner import StepRunner
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.strict import rules_in_force
-from trizone.router.catalog import RouterCatalog
-from trizone.router.context import RequestContext
+from trizone.router.core.catalog import RouterCatalog
+from trizone.router.core.context import RequestContext
 from trizone.router.jobs.run import JobContext
-from trizone.router.step_runner import StepRunner
 
 
 class OfflineCatalog(RouterCatalog):

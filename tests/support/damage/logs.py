@@ -11,8 +11,8 @@ from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.replication.effects import HardState
 from trizone.replication.messages import Entry
-from trizone.storagenode.identity import Identity
-from trizone.storagenode.log.errors import LogCorrupt, LogError, LogTrimmed
+from trizone.storagenode.core.identity import Identity
+from trizone.storagenode.core.log_errors import LogCorrupt, LogError, LogTrimmed
 from trizone.storagenode.log.frames import BLOCK, FRAME_HEADER_BYTES, align, parse_frame_header
 from trizone.storagenode.starting import open_log
 

@@ -14,8 +14,8 @@ from tests.support.damage.pages import Pages, damaged, put_back
 from trizone.cluster.runtime.lmdb_structure import structural_damage
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
+from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore

@@ -18,15 +18,15 @@ from trizone.dynamo.errors import ApiError, unavailable
 from trizone.router.access.permissions import on_table
 from trizone.router.admin.request_audit import RequestAudit
 from trizone.router.admin.request_history import RequestHistory
-from trizone.router.api import OperationSpec, operations_by_name
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.apis.registry import APIS
 from trizone.router.apis.streams import STREAMS
-from trizone.router.context import RequestContext
+from trizone.router.core.api import OperationSpec, operations_by_name
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Immediate, Plan
 from trizone.router.faults.api import RouterFaults
 from trizone.router.gateway import Gateway
 from trizone.router.metrics import RequestMetrics
-from trizone.router.plan import Call, Immediate, Plan
 
 HTTP_WORDS = [
     b"POST / HTTP/1.1\r\n",

@@ -10,11 +10,11 @@ from typing import Any, cast
 import orjson
 
 from tests.support.fakes.router import ManualClock
-from trizone.router.http.bodies import inflate_request
-from trizone.router.http.connection import HttpConnection
-from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
-from trizone.router.http.server import HttpServer
-from trizone.router.steps import at_once
+from trizone.api.http.bodies import inflate_request
+from trizone.api.http.connection import HttpConnection
+from trizone.api.http.messages import HttpRequest, HttpResponse, Respond
+from trizone.api.http.server import HttpServer
+from trizone.cluster.runtime.steps import at_once
 
 
 @dataclass

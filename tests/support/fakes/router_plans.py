@@ -15,8 +15,8 @@ from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema, Table
-from trizone.router.context import RequestContext
-from trizone.router.plan import Call, Plan, Single, carry_out
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Plan, Single, carry_out
 
 HASH = table("hash", id_=1, attribute_types={"pk": "S"}, keys=KeySchema(("pk",)))
 NUMBERS = table("numbers", id_=2, attribute_types={"pk": "S", "sk": "N"})

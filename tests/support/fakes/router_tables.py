@@ -11,15 +11,15 @@ import pytest
 from tests.support.builders.router import OfflineCatalog, request_context
 from tests.support.fakes.router import CLUSTER, MIDDLE, ONES, ZERO, ManualClock, partition, table
 from tests.support.operations import OPERATIONS
+from trizone.api.table_names import table_name
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Table, Throughput, decode_table
-from trizone.router.catalog import table_name
-from trizone.router.context import RequestContext
-from trizone.router.plan import Call, carry_out
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, carry_out
 
 INVALID = "One or more parameter values were invalid: "
 NOW = ManualClock().wall()

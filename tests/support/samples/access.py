@@ -11,12 +11,12 @@ from tests.support.fakes.router import table
 from tests.support.operations import OPERATIONS
 from tests.support.signing import ACCESS_KEY, NOW, SECRET
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
+from trizone.cluster.security.credentials import Account, Credentials, KnownKey
 from trizone.dynamo.access.user import AccessKey, User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema
 from trizone.router.access.authorization import check_access
-from trizone.router.access.credentials import Account, Credentials, KnownKey
-from trizone.router.access.principal import ConditionContext
+from trizone.router.core.principal import ConditionContext
 
 PREFIX = "arn:aws:dynamodb:us-east-1:000000000000:table/"
 ORDERS = PREFIX + "Orders"

@@ -6,13 +6,13 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from trizone.api.scaling.settings import with_action
 from trizone.autoadmin.catalog.scheduled_actions import TURN_ACTIONS, due_targets, with_due_actions
 from trizone.autoadmin.scaling import _with_activity
 from trizone.cluster.catalog.scaling_activities import ScalingActivity
 from trizone.cluster.catalog.schedules import last_and_next_run
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeySchema, ScalableTarget, ScalingDimension, Table
-from trizone.router.scaling.settings import with_action
 
 TARGET = ScalableTarget(ScalingDimension("Write"), 5, 500, 0, 0)
 TABLE = Table(1, "orders", 1, {}, KeySchema(("pk",)), 0, "ACTIVE")

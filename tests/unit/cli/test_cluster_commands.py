@@ -10,10 +10,10 @@ import pytest
 
 from trizone.__main__ import main
 from trizone.cluster.configuration import read_settings
+from trizone.cluster.security.credentials_file import read_credentials
 from trizone.cluster.security.secrets import read_keyring
 from trizone.cluster.security.tls import TlsCredentials, TlsError, TlsFiles
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.router.access.credentials_file import read_credentials
 from trizone.toolkit.local.certificates import now
 
 

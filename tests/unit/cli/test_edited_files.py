@@ -12,13 +12,13 @@ from trizone.__main__ import main
 from trizone.cli.user import read_policy
 from trizone.cluster.configuration import parse_settings, read_settings
 from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.security.credentials_file import read_credentials
 from trizone.cluster.security.https import HttpsContext
 from trizone.cluster.security.secrets import SecretError, check_private, make_key_file, read_keyring
 from trizone.cluster.security.tls import TlsCredentials, TlsFiles
 from trizone.cluster.settings import RouterSettings, SettingsError
 from trizone.errors import CommandError
 from trizone.operator_tools.launcher.tls import make_certificates
-from trizone.router.access.credentials_file import read_credentials
 
 
 @pytest.fixture(params=["utf-8", "utf-8-sig", "utf-16"])

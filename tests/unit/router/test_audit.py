@@ -8,16 +8,16 @@ import pytest
 
 from tests.support.fakes.gateway import gateway_of, with_plans
 from tests.support.fakes.router import ManualClock, settle
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.monitoring.audit import RECORDS_KEPT, REFUSALS_BURST, AuditLog, AuditRecord
 from trizone.cluster.monitoring.log_lines import AUDIT_LOGGER, ConsoleFormatter, JsonFormatter
 from trizone.router.admin.changes import RESOURCE_MEMBERS, command_change, fault_change
 from trizone.router.admin.command_routes import RELAYED
 from trizone.router.admin.routes import AdminRoute
-from trizone.router.api import operations_by_name
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.apis.registry import APIS
-from trizone.router.http.messages import HttpRequest
-from trizone.router.plan import Immediate, Work
+from trizone.router.core.api import operations_by_name
+from trizone.router.core.plan import Immediate, Work
 
 ON_ITEMS = {"PutItem", "UpdateItem", "DeleteItem", "BatchWriteItem", "TransactWriteItems"}
 ON_ITEMS |= {"ExecuteStatement", "BatchExecuteStatement", "ExecuteTransaction"}

@@ -12,9 +12,9 @@ from trizone.cache.ports import Signature
 from trizone.cache.session import DaxSession
 from trizone.cluster.cache_routes import CONTROL_ACTION, PATH, SERVE_ACTION, AccessDecision, Authorize
 from trizone.cluster.security import sigv4
+from trizone.cluster.security.credentials import Credentials, KnownKey
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
-from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
 from trizone.router.admin.dax_service import answer_cache
 from trizone.router.admin.policy_lint import policy_warnings

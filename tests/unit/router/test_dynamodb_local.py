@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from trizone.api.http.messages import HttpRequest, plain_response
 from trizone.router.dynamodb_local import health_answer, watching_keys
-from trizone.router.http.messages import HttpRequest, plain_response
 
 HEALTH = {b"x-trizone-health": b"1"}
 

@@ -17,18 +17,18 @@ from tests.support.fakes.gateway import gateway_of, with_plans
 from tests.support.fakes.router import ManualClock, settle, table
 from tests.support.fakes.router_http import Client, HttpAnswer, post
 from tests.support.simulated.machine import SeededRandom
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, condition_failed, unavailable, validation
 from trizone.dynamo.table import Table
 from trizone.router.admin.routes import AdminRoute
-from trizone.router.api import Planner
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.apis.streams import STREAMS
-from trizone.router.context import RequestContext
-from trizone.router.http.messages import HttpRequest
-from trizone.router.plan import Call, Immediate, Plan, Single, StalePlanError, Work
+from trizone.router.core.api import Planner
+from trizone.router.core.context import RequestContext
+from trizone.router.core.plan import Call, Immediate, Plan, Single, StalePlanError, Work
 
 SCAN = b'{"TableName":"abc"}'
 AUTHORIZATION = (

@@ -22,6 +22,7 @@ from tests.support.fakes.router import (
     topology,
     written,
 )
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.monitoring.kept_requests import WEIGHTS_MAX, KeptQuery, KeptRequests, RouterIdentity
 from trizone.cluster.monitoring.log_lines import ConsoleFormatter
 from trizone.cluster.monitoring.request_feed import RECORD_LENGTH, RequestPart, RequestRecord
@@ -29,7 +30,6 @@ from trizone.cluster.monitoring.slow_log import LINES_PER_SECOND
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
 from trizone.router.admin.request_records import shortened
-from trizone.router.http.messages import HttpRequest
 
 KEY = {"pk": {"S": "secret"}, "sk": {"S": "1"}}
 PUT = {"TableName": "orders", "Item": KEY}

@@ -17,18 +17,18 @@ from botocore.credentials import Credentials
 from tests.support.fakes.router import CLUSTER
 from tests.support.simulated.machine import SeededRandom
 from tests.unit.router.empty_admin import EmptyAutoAdmin
+from trizone.api.http.messages import HttpResponse
+from trizone.api.shapes.validation import compile_service
 from trizone.cluster.net.memory_transport import MemoryTransport
 from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.security.credentials import KnownKey
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.access.user import User
-from trizone.router.access.credentials import KnownKey
-from trizone.router.access.permissions import AccessRequest
-from trizone.router.api import Api, OperationSpec
 from trizone.router.apis.registry import APIS
-from trizone.router.http.messages import HttpResponse
-from trizone.router.plan import Immediate, Work
+from trizone.router.core.access_request import AccessRequest
+from trizone.router.core.api import Api, OperationSpec
+from trizone.router.core.plan import Immediate, Work
 from trizone.router.service import Router
-from trizone.router.shapes.validation import compile_service
 
 SHAPES = {
     "Input": {"type": "structure", "required": ["Name"], "members": {"Name": "Name", "Colour": "Name"}},

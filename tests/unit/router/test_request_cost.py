@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo import item as sizes
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.compile import compile_expressions
@@ -14,9 +15,8 @@ from trizone.dynamo.expressions.tree import ListAppend, Path
 from trizone.dynamo.expressions.update import apply_update
 from trizone.formats import json_size
 from trizone.router.apis.dynamodb import DYNAMODB
-from trizone.router.json_protocol import MEMBERS_MAX
-from trizone.router.json_steps import JsonPieces
-from trizone.router.steps import at_once
+from trizone.router.core.json_protocol import MEMBERS_MAX
+from trizone.router.core.json_steps import JsonPieces
 
 ONE = {"N": "1"}
 MANY = range(MEMBERS_MAX + 1)

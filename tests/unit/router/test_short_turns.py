@@ -16,15 +16,15 @@ from tests.support.fakes.router import ManualClock
 from tests.support.samples.access import PREFIX, allow, policy
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
 from tests.support.simulated.virtual_loop import run_virtual
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.monitoring import request_feed
+from trizone.cluster.runtime.step_runner import PAUSE_ITERATIONS, TURN_MAX_S, TURN_MIN_S, StepRunner
+from trizone.cluster.security.credentials import Credentials, KnownKey
 from trizone.dynamo.access.user import AccessKey, User
-from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
 from trizone.router.admin import request_parts
 from trizone.router.gateway import FREED_AT_ONCE_BYTES
-from trizone.router.http.messages import HttpRequest
 from trizone.router.items import statement_members
-from trizone.router.step_runner import PAUSE_ITERATIONS, TURN_MAX_S, TURN_MIN_S, StepRunner
 
 VALUE = {"L": [{"M": {"price": {"N": "1.50"}, "tags": {"SS": ["new", "gift"]}}}] * 300}
 KEYS = [{"pk": {"S": "p"}, "sk": {"S": str(number)}} for number in range(25)]

@@ -9,7 +9,7 @@ import pytest
 from tests.support.builders.node import LoneNode, acknowledge, replica_id
 from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.replication.effects import Fetch
-from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed, LogUnreadable
+from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed, LogUnreadable
 from trizone.storagenode.replicas.fetcher import READ_AGAIN_SECONDS
 
 PEER = replica_id(3)

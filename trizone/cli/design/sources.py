@@ -12,6 +12,10 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from trizone.api.bulk_put import put_of
+from trizone.api.stacks.model import Definition, PropertyError
+from trizone.api.stacks.table_definition import define_global_table, define_table, ttl_attribute
+from trizone.api.stacks.table_requests import create_request
 from trizone.data_tools.design.drafts.draft import ITEMS_MAX, TableSource
 from trizone.data_tools.loading.options import ImportOptions
 from trizone.data_tools.loading.reading import file_rows
@@ -27,10 +31,6 @@ from trizone.formats.templates import kinds
 from trizone.formats.templates.errors import NotATemplateError, TemplateError
 from trizone.formats.templates.files.loading import LoadOptions, load
 from trizone.formats.templates.stack import StackScope, StackTemplate
-from trizone.router.jobs.bulk_writes import put_of
-from trizone.router.stacks.model import Definition, PropertyError
-from trizone.router.stacks.table_definition import define_global_table, define_table, ttl_attribute
-from trizone.router.stacks.table_requests import create_request
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.stacks import StackSource
 

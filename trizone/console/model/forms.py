@@ -8,12 +8,12 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from trizone.api.tables.vector_checks import DIMENSIONS_MAX, SCHEMA_ELEMENTS_MAX
 from trizone.console.model.actions import Action, ApiAction, Json
 from trizone.console.model.values import TYPES
 from trizone.dynamo.definition.members import attribute_definitions, index_request
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.table import Index, KeySchema, ScalarType, StreamView, Throughput, VectorSpace
-from trizone.router.tables.vector_checks import DIMENSIONS_MAX, SCHEMA_ELEMENTS_MAX
 
 VIEWS: Final = {
     "NEW_AND_OLD_IMAGES": "New and old images",

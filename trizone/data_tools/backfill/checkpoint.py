@@ -1,7 +1,7 @@
 """How far a backfill has come, and the file format for that. Pure.
 
-The file holds a `BackfillCheckpoint`, as `trizone.toolkit.local.checkpoint_format` describes. Beside it, a file of JSON lines
-has {"Key": …, "Error": …} for each failed item.
+The file holds a `BackfillCheckpoint`, as `trizone.toolkit.local.checkpoint_format` describes. Beside it, a file of JSON
+lines has {"Key": …, "Error": …} for each failed item.
 """
 
 from __future__ import annotations

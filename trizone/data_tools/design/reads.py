@@ -14,12 +14,11 @@ from trizone.data_tools.design.key_conditions import key_conditions
 from trizone.data_tools.design.model import AccessPattern, Comparison, Comparisons, all_hold, equal_to
 from trizone.data_tools.design.sample import TABLE, Sample, SampleItem, indexes_of
 from trizone.data_tools.design.usage import Units
-from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
+from trizone.dynamo.capacity import PAGE_BYTES_MAX, READ_UNIT_SIZE, read_units
 from trizone.dynamo.indexes import projected_names
 from trizone.dynamo.keys import index_partition_hash, row_key
 from trizone.dynamo.table import Index, Table
 from trizone.dynamo.values import AttributeValue, Item, compare
-from trizone.router.reads.pages import PAGE_BYTES_MAX
 
 BATCH_KEYS_MAX: Final = 100
 

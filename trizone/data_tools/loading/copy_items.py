@@ -9,6 +9,7 @@ from typing import Any
 
 import orjson
 
+from trizone.api.bulk_put import BulkWrite, put_of
 from trizone.data_tools.loading.copy_checkpoint import ItemCounts, TableProgress
 from trizone.data_tools.loading.copy_destination import CopyDestination
 from trizone.data_tools.loading.loading import CONNECTIONS, BatchedWrite, batches_of
@@ -18,7 +19,6 @@ from trizone.dynamo.expiry import expires_at, is_expired, needle_of
 from trizone.dynamo.keys import validate_index_keys
 from trizone.dynamo.values import canonical_item
 from trizone.errors import CommandError
-from trizone.router.jobs.bulk_writes import BulkWrite, put_of
 from trizone.toolkit.client.router_client import client_error
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 

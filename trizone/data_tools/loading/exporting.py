@@ -18,10 +18,9 @@ from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.data_tools.loading.schema import SCHEMA_FILE, check_same_table, describe_fully
 from trizone.errors import CommandError
-from trizone.formats.export_lines import ExportFormat
+from trizone.formats.export_lines import ExportFormat, RecordPage
+from trizone.formats.export_writer import ExportState, ExportWriter
 from trizone.formats.manifests import Export, transfer_id
-from trizone.router.jobs.table_scan import RecordPage
-from trizone.router.transfers.export_writer import ExportState, ExportWriter
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
 from trizone.toolkit.terminal.text import printable

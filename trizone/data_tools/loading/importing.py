@@ -8,6 +8,7 @@ from itertools import chain, islice, pairwise
 from pathlib import Path
 from typing import Final
 
+from trizone.api.bulk_put import put_of
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.data_tools.loading.archives import unpacked
 from trizone.data_tools.loading.loading import ROUND_WRITES, BatchedWrite, SingleWrite, write_items
@@ -22,7 +23,6 @@ from trizone.errors import CommandError
 from trizone.formats.reader import missing_library
 from trizone.formats.rows import FileRow, Findings, Format
 from trizone.formats.sheets.columns import columns_for
-from trizone.router.jobs.bulk_writes import put_of
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
 from trizone.toolkit.terminal.text import counted

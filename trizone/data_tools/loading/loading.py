@@ -10,11 +10,11 @@ from typing import Any, Final, NamedTuple
 
 import orjson
 
+from trizone.api.bulk_put import BulkWrite
 from trizone.data_tools.loading.schema import schema_of
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.router.jobs.bulk_writes import BulkWrite
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 

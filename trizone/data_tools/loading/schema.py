@@ -6,13 +6,13 @@ import json
 from pathlib import Path
 from typing import Any, Final
 
+from trizone.api.shapes.model import shapes
 from trizone.cluster.runtime.text_files import decode_text, read_limited
 from trizone.dynamo.definition.members import attribute_definitions, key_schema
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import KeySchema
 from trizone.errors import CommandError
-from trizone.router.shapes.model import shapes
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 

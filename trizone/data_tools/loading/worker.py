@@ -1,7 +1,7 @@
 """Runs an import in a worker process, so that a damaged or huge file cannot stall the caller or exhaust its memory.
 
-The worker, `python -m trizone.data_tools.loading`, reads an `ImportJob` from its standard input, which keeps the credentials off
-its command line. It writes one `WorkerMessage` a line to its standard output. Both are JSON.
+The worker, `python -m trizone.data_tools.loading`, reads an `ImportJob` from its standard input, which keeps the
+credentials off its command line. It writes one `WorkerMessage` a line to its standard output. Both are JSON.
 """
 
 from __future__ import annotations

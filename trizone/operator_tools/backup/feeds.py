@@ -13,15 +13,15 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from trizone.api.tables.replicas import is_replica, others
 from trizone.cluster.catalog.mappings import MAPPINGS, check_room
+from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KinesisDestination, Table
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.operator_tools.backup.identifiers import Translation, streams_in
 from trizone.operator_tools.backup.listing import AwsCommands, RestoreListing
 from trizone.operator_tools.backup.rows import RelayedRows
-from trizone.router.tables.replicas import is_replica, others
-from trizone.router.triggers.progress_table import ProgressTable
 
 DISABLED_BY_RESTORE: Final = "A cluster restore has disabled it; enable it to send changes again"
 

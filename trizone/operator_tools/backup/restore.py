@@ -11,6 +11,8 @@ from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from trizone.api.stacks.model import Stack
+from trizone.api.tables.stream_definitions import new_stream, with_shard_format
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder
@@ -58,8 +60,6 @@ from trizone.operator_tools.backup.rows import RelayedRows
 from trizone.operator_tools.backup.sources import Choice, TablePast, backup_choice, backups_of, newer_objects
 from trizone.operator_tools.backup.stacks import StackRestore, read_stacks
 from trizone.operator_tools.backup.users import add_users, reencrypted
-from trizone.router.stacks.model import Stack
-from trizone.router.tables.stream_definitions import new_stream, with_shard_format
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.terminal.progress import ProgressCallback, ignore_progress
 from trizone.toolkit.terminal.text import counted

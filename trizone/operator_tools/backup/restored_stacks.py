@@ -13,13 +13,13 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from trizone.api.stacks.model import TABLE_TYPES, Definition, PropertyError, Stack, StackOutput, StackResource
+from trizone.api.stacks.planning import SETTLED, decide, outputs_of, values_of
+from trizone.api.stacks.provider import Site
+from trizone.api.stacks.table_definition import WITNESSES
 from trizone.dynamo.errors import ApiError
 from trizone.formats.templates.kinds import REPLICA
 from trizone.formats.templates.stack import StackScope, StackTemplate, TemplateError, parse
-from trizone.router.stacks.model import TABLE_TYPES, Definition, PropertyError, Stack, StackOutput, StackResource
-from trizone.router.stacks.planning import SETTLED, decide, outputs_of, values_of
-from trizone.router.stacks.provider import Site
-from trizone.router.stacks.table_definition import WITNESSES
 
 UNFINISHED: Final = "The operation was under way when the cluster was backed up; run it again."
 

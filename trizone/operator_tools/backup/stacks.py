@@ -7,6 +7,10 @@ from collections.abc import Mapping
 
 import msgspec
 
+from trizone.api.stacks.model import Stack
+from trizone.api.stacks.planning import export_conflict
+from trizone.api.stacks.provider import Site
+from trizone.api.stacks.store import STACKS_MAX, StackStore, unpack
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError
 from trizone.cluster.archive.keys import Unlock
@@ -21,10 +25,6 @@ from trizone.operator_tools.backup.identifiers import Translation, place_of
 from trizone.operator_tools.backup.listing import RestoreListing
 from trizone.operator_tools.backup.restored_stacks import redeployment, restored_stack, tables_of
 from trizone.operator_tools.backup.rows import RelayedRows
-from trizone.router.stacks.model import Stack
-from trizone.router.stacks.planning import export_conflict
-from trizone.router.stacks.provider import Site
-from trizone.router.stacks.store import STACKS_MAX, StackStore, unpack
 from trizone.toolkit.terminal.text import counted
 
 

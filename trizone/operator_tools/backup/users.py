@@ -7,6 +7,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from trizone.api.tables.attachments import stream_owner
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import raise_for_error
 from trizone.cluster.clients.commands import AdminConnection
@@ -18,7 +19,6 @@ from trizone.dynamo.access.user import User, encode_user
 from trizone.errors import CommandError
 from trizone.operator_tools.backup.identifiers import Translation, streams_in
 from trizone.operator_tools.backup.listing import RestoreListing
-from trizone.router.tables.attachments import stream_owner
 from trizone.toolkit.client.users import key_file_of, keyring_at
 
 

@@ -10,7 +10,7 @@ import msgspec
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import common_pb2
 from trizone.operator_tools.launcher.composition import ProcessSpec
-from trizone.storagenode.identity import FILE_NAME, Identity
+from trizone.storagenode.core.identity import FILE_NAME, Identity
 from trizone.toolkit.client.cluster_client import survey_as_operator
 
 

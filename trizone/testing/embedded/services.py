@@ -11,6 +11,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, Self
 
+from trizone.api.http.buffers import UnsentReplies
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.fault_controller import FaultController
 from trizone.autoadmin.service import AutoAdmin
@@ -30,14 +31,13 @@ from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.runtime.tasks import Tasks, start
+from trizone.cluster.security.credentials import KnownKey
 from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, StorageNodeSettings
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.router.access.credentials import KnownKey
-from trizone.router.http.buffers import UnsentReplies
-from trizone.router.service import Router
+from trizone.router.embedding import Router
 from trizone.storagenode.faults import NodeFaults
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
@@ -64,7 +64,7 @@ KEY_SETTINGS = (
 )
 """Those of `router_settings` that all services get."""
 
-_log = logging.getLogger(__name__)
+_log = logging.getLogger("trizone.launcher.services")  # its released name in JSON logs
 
 
 class Services:

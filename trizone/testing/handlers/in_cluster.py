@@ -19,8 +19,7 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.dynamo.triggers.progress import OK, MappingProgress
-from trizone.router.triggers.host import MappingHost
-from trizone.router.triggers.service import RouterTriggers
+from trizone.router.embedding import MappingHost, RouterTriggers
 from trizone.testing.handlers.attachment import new_owner
 from trizone.testing.handlers.thread_sink import ERRORS_KEPT, Function, ThreadSink
 from trizone.toolkit.terminal.text import counted

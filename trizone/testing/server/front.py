@@ -15,18 +15,17 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from trizone.api.http.cross_origin import CrossOrigin
+from trizone.api.http.limits import Limits
+from trizone.api.http.messages import HttpRequest, HttpResponse, Respond
+from trizone.api.http.server import HttpServer
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.monitoring.audit import AdminChange
 from trizone.cluster.net.listener import Listener
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import ApiError, internal, unavailable, validation
-from trizone.router.admin.request_audit import RequestAudit
-from trizone.router.admin.routes import check_body_size, refuse_web_pages
-from trizone.router.http.cross_origin import CrossOrigin
-from trizone.router.http.limits import Limits
-from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
-from trizone.router.http.server import HttpServer
+from trizone.router.embedding import RequestAudit, check_body_size, refuse_web_pages
 from trizone.testing.server.addressing import Owner, owner_of
 from trizone.testing.server.options import ServerOptions
 from trizone.testing.server.refusals import RefusedRequests
@@ -41,7 +40,7 @@ _ROUTES: Final = (RESET_PATH.encode(), CLOCK_PATH.encode())
 _GUARDED: Final = (*_ROUTES, FAULTS_PATH.encode())
 _Body = TypeVar("_Body")
 
-_log = logging.getLogger(__name__)
+_log = logging.getLogger("trizone.single_process.front")  # its released name in JSON logs
 
 
 class Front:

@@ -7,7 +7,7 @@ from typing import Final
 
 import orjson
 
-from trizone.router.http.messages import HttpRequest, HttpResponse
+from trizone.api.http.messages import HttpRequest, HttpResponse
 
 KEPT_MAX: Final = 200
 TEXT_MAX: Final = 400

@@ -11,15 +11,15 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from trizone.api.arns import Arns
+from trizone.api.http.buffers import UnsentReplies
+from trizone.api.http.messages import HttpRequest, HttpResponse, Respond
 from trizone.cluster.runtime.clock import AdvancingClock
 from trizone.cluster.runtime.tasks import start
 from trizone.cluster.settings import LOG_SEGMENT_BYTES_MIN
 from trizone.dynamo.errors import ApiError, unavailable, validation
 from trizone.dynamo.table import encode_table
-from trizone.router.access.permissions import Arns
-from trizone.router.http.buffers import UnsentReplies
-from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
-from trizone.router.json_protocol import JsonProtocol
+from trizone.router.embedding import JsonProtocol
 from trizone.testing.embedded.services import Services
 from trizone.testing.server.addressing import Owner
 from trizone.testing.server.options import Prepare, ServerOptions
@@ -30,7 +30,7 @@ from trizone.toolkit.local.temporary import temporary_folder
 HELD_MAX = 1_000
 """The most requests that wait for a start or a seed. SDKs retry the others."""
 
-_log = logging.getLogger(__name__)
+_log = logging.getLogger("trizone.single_process.tenant")  # its released name in JSON logs
 
 
 def error_response(error: ApiError) -> HttpResponse:

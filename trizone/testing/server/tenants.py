@@ -9,9 +9,9 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
+from trizone.api.http.buffers import UnsentReplies
 from trizone.cluster.runtime.clock import AdvancingClock
 from trizone.dynamo.errors import validation
-from trizone.router.http.buffers import UnsentReplies
 from trizone.testing.embedded.advancing import advance_clock
 from trizone.testing.server.addressing import Owner
 from trizone.testing.server.options import Prepare, ServerOptions

@@ -247,7 +247,7 @@ class ClusterClient:
 def _file_users(settings: Settings) -> list[User]:
     """The users of a router's credentials file, if this process may read it."""
     if isinstance(settings, RouterSettings) and settings.credentials_file:
-        from trizone.router.access.credentials_file import read_credentials
+        from trizone.cluster.security.credentials_file import read_credentials
 
         with suppress(SecretError):
             return [key.user for key in read_credentials(settings.credentials_file)]
@@ -260,7 +260,7 @@ def _unmatched_denies(settings: Settings, file_users: Sequence[User], catalog: C
     tables = (decode_table(each.definition) for each in catalog.tables if may_have_denies(each.definition.decode()))
     if not (policies := [each for each in named_policies((*file_users, *users), tables) if may_have_denies(each[1])]):
         return []
-    from trizone.router.admin.policy_lint import unmatched_denies  # slow, because it loads every API
+    from trizone.router.introspection import unmatched_denies  # slow, because it loads every API
 
     if isinstance(settings, RouterSettings):
         return unmatched_denies(policies, settings.account_id, {settings.region, *settings.regions})

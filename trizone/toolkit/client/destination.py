@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, Literal
 
+from trizone.api.http.messages import CLUSTER_HEADER
 from trizone.errors import CommandError
-from trizone.router.http.messages import CLUSTER_HEADER
 from trizone.toolkit.client.identity import aws_region_in
 from trizone.toolkit.client.target import Endpoint
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent

@@ -16,6 +16,7 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from trizone.api.http.messages import CLUSTER_HEADER
 from trizone.cluster.monitoring.audit import AuditRecord
 from trizone.cluster.monitoring.kept_requests import (
     AUDIT_PATH,
@@ -27,7 +28,6 @@ from trizone.cluster.monitoring.kept_requests import (
 )
 from trizone.cluster.monitoring.request_feed import RequestRecord
 from trizone.errors import AccessError, ClientError, RefusedError
-from trizone.router.http.messages import CLUSTER_HEADER
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint
 

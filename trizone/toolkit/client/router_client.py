@@ -11,6 +11,7 @@ from typing import Any, Final, TypeVar, get_type_hints
 
 import msgspec
 
+from trizone.api.http.messages import CLUSTER_HEADER, HEALTH_HEADER, STRICT_HEADER, cluster_tag
 from trizone.cluster.clients.commands import PATH as COMMANDS_PATH
 from trizone.cluster.clients.commands import AdminCommand
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
@@ -21,7 +22,6 @@ from trizone.cluster.monitoring.kept_requests import PATH as KEPT_PATH
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
 from trizone.dynamo.strict import StrictRule, rules_in_force
 from trizone.errors import AccessError, ClientError, NoRouterError, RefusedError, UnreachableError
-from trizone.router.http.messages import CLUSTER_HEADER, HEALTH_HEADER, STRICT_HEADER, cluster_tag
 from trizone.toolkit.client.dynamo_client import DynamoClient
 from trizone.toolkit.client.server_routes import CLOCK_PATH, RESET_PATH
 from trizone.toolkit.client.target import Endpoint

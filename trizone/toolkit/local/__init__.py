@@ -1,1 +1,1 @@
-"""What commands use on this machine: data directories, ports, certificates, arguments and the terminal."""
+"""Manages what commands use on this machine: data directories, ports, certificates, files and child processes."""

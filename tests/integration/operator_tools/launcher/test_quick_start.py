@@ -17,7 +17,7 @@ HEAVY = (
     *("amazon", "cryptography", "grpc", "lark", "nicegui", "obstore", "prometheus_client", "yaml"),
     *("trizone.cli", "trizone.formats.reader", "trizone.operator_tools.launcher.composition", "trizone.replicator"),
     *(
-        "trizone.router.partiql",
+        "trizone.api.partiql",
         "trizone.router.backups.restore_job",
         "trizone.router.transfers.export_job",
         "trizone.router.apis.dynamodb.update_table",

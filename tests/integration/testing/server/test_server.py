@@ -13,10 +13,10 @@ from botocore.config import Config
 from tests.support.endpoint import Http, connect, key, new_table
 from tests.support.launching import called, eventually, finished, running
 from trizone.__main__ import main, parser
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.monitoring.log_lines import AUDIT_LOGGER
 from trizone.dynamo.errors import ApiError
 from trizone.faults import Faults
-from trizone.router.http.messages import HttpRequest
 from trizone.testing.check.recording.monitor import Monitor
 from trizone.testing.server import front, tenant, tenants
 from trizone.testing.server.addressing import Owner

@@ -2,10 +2,10 @@
 
 import pytest
 
+from trizone.api.stacks.model import Stack, StackInput, StackResource
 from trizone.formats.templates.kinds import GLOBAL_TABLE, REPLICA
 from trizone.operator_tools.backup.identifiers import Place, Translation
 from trizone.operator_tools.backup.restored_stacks import restored_stack
-from trizone.router.stacks.model import Stack, StackInput, StackResource
 
 OLD, NEW = "2026-01-01T00:00:00.000", "2026-02-02T00:00:00.000"
 OLD_ID, NEW_ID = (f"{digit * 8}-0000-0000-0000-000000000000" for digit in "ab")

@@ -24,7 +24,7 @@ from tests.support.fakes.router import (
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.router.plan import Call
+from trizone.router.core.plan import Call
 
 TABLE = table()
 PARTITIONS = (partition(1, ZERO, b"\x7f" + b"\xff" * 15, preferred=1), partition(2, MIDDLE, ONES, preferred=2))

@@ -24,7 +24,7 @@ from tests.unit.cluster.requests.executors import PARTITIONS, TABLE, Make
 from trizone.cluster.features import Feature
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.router.plan import Call, StalePlanError
+from trizone.router.core.plan import Call, StalePlanError
 
 
 async def test_a_turn_of_the_loop_makes_one_batch_per_node(make: Make) -> None:

@@ -15,12 +15,12 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from tests.support.certificates import Authority, replace
+from trizone.api.http.messages import HttpRequest, HttpResponse, Respond
+from trizone.api.http.server import HttpServer
 from trizone.cluster.net.listener import Listener, bind
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.security.https import HttpsContext, TlsError
 from trizone.cluster.security.tls import TlsFiles
-from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
-from trizone.router.http.server import HttpServer
 
 HEADERS_MAX = 1_024
 

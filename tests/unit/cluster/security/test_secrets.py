@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.simulated.machine import SeededRandom
+from trizone.cluster.security.credentials_file import read_credentials
 from trizone.cluster.security.secrets import PREFIX, Keyring, SecretError, make_key_file, read_keyring
-from trizone.router.access.credentials_file import read_credentials
 
 ALLOW = '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"dynamodb:*","Resource":"*"}]}'
 LINES = [f"{PREFIX} {base64.b64encode(bytes([number]) * 32).decode()}\n" for number in range(2)]

@@ -142,5 +142,5 @@ def test_the_request_has_the_name_and_keys_and_refuses_a_bad_name():
 
 @pytest.mark.slow
 def test_the_console_starts_without_the_design_code():
-    code = "import sys, trizone.console.server; print([each for each in sys.modules if 'trizone.data_tools.design' in each])"
+    code = "import sys, trizone.console.server; print([each for each in sys.modules if 'data_tools.design' in each])"
     assert subprocess.check_output([sys.executable, "-c", code], text=True).strip() == "[]"

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.formats.samples import read
+from trizone.api.http.landing_page import is_browser, landing_page
 from trizone.cluster.catalog.jobs import Job
 from trizone.console.model.actions import ApiAction
 from trizone.console.model.cluster_view import CHIPS_MAX, ClusterPicture
@@ -12,7 +13,6 @@ from trizone.console.model.item_actions import is_read, reads_table
 from trizone.console.model.values import parse_item
 from trizone.dynamo.errors import ApiError
 from trizone.formats import typed_csv
-from trizone.router.http.landing_page import is_browser, landing_page
 from trizone.toolkit.client.status_model import PartitionStatus, ReplicaStatus, Status
 from trizone.toolkit.local.data_directory import ProcessRecord
 

@@ -7,11 +7,11 @@ from unittest.mock import Mock
 
 import pytest
 
+from trizone.api.shapes.model import shapes
 from trizone.data_tools.loading.schema import create_table
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeySchema
-from trizone.router.shapes.model import shapes
 
 HASH, RANGE = {"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": "day", "KeyType": "RANGE"}
 TYPES = [{"AttributeName": "id", "AttributeType": "S"}, {"AttributeName": "day", "AttributeType": "N"}]

@@ -13,14 +13,14 @@ from tests.support.samples.access import HERE, ORDERS, PREFIX, account, allow, c
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
 from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, CatalogUser
+from trizone.cluster.security.credentials import Credentials, KnownKey
 from trizone.cluster.security.secrets import Keyring, Session, session_token
 from trizone.dynamo.access.user import AccessKey, User, with_key
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Attachments, TableStream
 from trizone.router.access.authorization import UnknownTable
-from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
-from trizone.router.access.principal import Principal
+from trizone.router.core.principal import Principal
 
 KEY = {"pk": {"S": "ada"}, "sk": {"S": "1"}}
 

@@ -7,9 +7,9 @@ import pytest
 from tests.support.samples.access import ORDERS, PREFIX, account, allow, deny, may, topology
 from tests.support.signing import ACCESS_KEY, NOW, SECRET
 from tests.support.strict import both_positions
+from trizone.cluster.security.credentials import Credentials, KnownKey
 from trizone.dynamo.access.user import User
 from trizone.dynamo.strict import StrictRule, rules_in_force
-from trizone.router.access.credentials import Credentials, KnownKey
 
 OWN_ITEMS = allow(StringEquals={"dynamodb:LeadingKeys": "${aws:username}"})
 

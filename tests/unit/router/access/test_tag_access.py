@@ -6,13 +6,13 @@ from tests.support.builders.router import OfflineCatalog, request_context
 from tests.support.operations import OPERATIONS
 from tests.support.samples.access import HERE, ORDERS, account, allow, deny, may, policy, topology
 from tests.support.signing import ACCESS_KEY, NOW
+from trizone.cluster.security.credentials import Credentials
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Attachments, KeySchema
 from trizone.router.access import authorization
-from trizone.router.access.credentials import Credentials
 from trizone.router.access.guard import Guard
 from trizone.router.access.permissions import key_values
-from trizone.router.access.principal import Principal
+from trizone.router.core.principal import Principal
 
 GET = {"TableName": "Orders", "Key": {"pk": {"S": "ada"}, "sk": {"S": "1"}}}
 NOT_PROD = deny(StringEquals={"aws:ResourceTag/stage": "prod"})

@@ -15,7 +15,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.keys import partition_hash
 from trizone.router.apis.dynamodb import batch_get_item, batch_write_item
-from trizone.router.plan import Call, StalePlanError, carry_out
+from trizone.router.core.plan import Call, StalePlanError, carry_out
 
 INVALID = "One or more parameter values were invalid: "
 DUPLICATES = "Provided list of item keys contains duplicates"

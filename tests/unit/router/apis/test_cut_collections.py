@@ -14,7 +14,7 @@ from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.item import item_size
 from trizone.router.apis.dynamodb import execute_statement, query, scan
-from trizone.router.plan import carry_out
+from trizone.router.core.plan import carry_out
 from trizone.storagenode.state.addressing import range_refusal
 from trizone.storagenode.state.query import PartitionPage, reply_of, run_slice
 

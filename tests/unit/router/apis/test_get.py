@@ -12,7 +12,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.tree import Path, decode_projection
 from trizone.dynamo.keys import partition_hash
 from trizone.router.apis.dynamodb import get_item
-from trizone.router.plan import Call, Single
+from trizone.router.core.plan import Call, Single
 
 INVALID = "One or more parameter values were invalid: "
 KEY = {"pk": {"S": "a"}, "sk": {"S": "b"}}

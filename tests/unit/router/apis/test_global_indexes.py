@@ -13,7 +13,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import encode_range, index_partition_hash, index_row_key, partition_hash, row_key
 from trizone.dynamo.table import Index, KeySchema
 from trizone.router.apis.dynamodb import query, scan
-from trizone.router.plan import Call
+from trizone.router.core.plan import Call
 
 START = "The provided starting key is invalid"
 G = {"AttributeName": "g", "AttributeType": "S"}

@@ -8,6 +8,9 @@ import pytest
 
 from tests.support.operations import OPERATIONS
 from tests.support.samples.access import ORDERS, account, allow, check, deny, may, policy, topology
+from trizone.api import mapping_options as options
+from trizone.api.arns import Arns
+from trizone.api.http.messages import HttpRequest
 from trizone.cluster.catalog import mappings
 from trizone.cluster.catalog.mappings import API_PATH, MAPPINGS, check_room
 from trizone.cluster.catalog.records import CatalogRecord, merge_records
@@ -16,11 +19,8 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.batches import NotCalled, Raised, Returned
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.router.access.authorization import UnknownTable
-from trizone.router.access.permissions import Arns
 from trizone.router.admin.policy_lint import policy_warnings
 from trizone.router.apis.lambda_.shapes import REFUSED, SERVICE, SHAPES, check_members
-from trizone.router.http.messages import HttpRequest
-from trizone.router.triggers import mapping_options as options
 from trizone.router.triggers.invoke import judge
 
 ARNS = Arns("us-east-1", "000000000000")

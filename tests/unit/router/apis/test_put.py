@@ -24,7 +24,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import partition_hash
 from trizone.router.apis.dynamodb import delete_item, put_item
-from trizone.router.plan import Single, Work, carry_out
+from trizone.router.core.plan import Single, Work, carry_out
 
 INVALID = "One or more parameter values were invalid: "
 ENVELOPE = "1 validation error detected: "

@@ -9,11 +9,11 @@ import pytest
 
 from tests.support.fakes.router_plans import answer, call_of, context, refusal
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.capacity import PAGE_BYTES_MAX
 from trizone.dynamo.keys import encode_sort, partition_hash
 from trizone.dynamo.number import normalise
 from trizone.router.apis.dynamodb import query
-from trizone.router.plan import Call, Single
-from trizone.router.reads.pages import PAGE_BYTES_MAX
+from trizone.router.core.plan import Call, Single
 
 INVALID = "One or more parameter values were invalid: "
 START = "The provided starting key is invalid"

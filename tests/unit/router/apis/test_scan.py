@@ -10,12 +10,13 @@ import pytest
 
 from tests.support.fakes.router_plans import COMPOSITE, answer, failed, refusal
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.capacity import PAGE_BYTES_MAX
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import partition_hash, row_key
 from trizone.dynamo.values import dump
 from trizone.router.apis.dynamodb import scan
-from trizone.router.plan import Call
-from trizone.router.reads.pages import PAGE_BYTES_MAX, segment_hashes
+from trizone.router.core.plan import Call
+from trizone.router.reads.pages import segment_hashes
 
 Rows = dict[bytes, dict[str, Any]]
 

@@ -19,7 +19,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import partition_hash
 from trizone.dynamo.table import Index, KeySchema, VectorSpace
-from trizone.router.plan import Call, StalePlanError, carry_out
+from trizone.router.core.plan import Call, StalePlanError, carry_out
 
 PLAIN = VectorSpace("v", 2, "EUCLIDEAN")
 NO_KEYS = KeySchema(())

@@ -15,7 +15,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.keys import partition_hash
 from trizone.router.apis.dynamodb import batch_execute_statement, execute_statement, execute_transaction
-from trizone.router.plan import Call, Single, StalePlanError, Work, carry_out
+from trizone.router.core.plan import Call, Single, StalePlanError, Work, carry_out
 
 HASH = partition_hash("S", "a")
 CONDITION_FAILED = "ConditionalCheckFailedException"

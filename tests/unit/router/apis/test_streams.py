@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.samples.partition import TABLE
+from trizone.api.tables.stream_definitions import changed_streams, is_readable, new_stream
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import TableStream
 from trizone.router.streams.identifiers import (
@@ -22,7 +23,6 @@ from trizone.router.streams.identifiers import (
     place_of,
     sequence_number,
 )
-from trizone.router.tables.stream_definitions import changed_streams, is_readable, new_stream
 
 LABEL = "2027-01-15T08:00:00.000"
 ARN = f"arn:aws:dynamodb:us-east-1:000000000000:table/shop/stream/{LABEL}"

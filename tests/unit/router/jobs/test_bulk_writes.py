@@ -7,11 +7,12 @@ from msgspec.structs import replace
 
 from tests.support.builders.router import job_context
 from tests.support.fakes.router_plans import INDEXED, PlanExecutor, context
+from trizone.api.bulk_put import put_of
 from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.call import StalePlanError
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, internal, item_collection_too_large, reply_trimmed, transaction_conflict
-from trizone.router.jobs.bulk_writes import put_of, write_all
+from trizone.router.jobs.bulk_writes import write_all
 from trizone.router.jobs.run import JobContext
 
 KEY = {"pk": {"S": "a"}, "sk": {"S": "b"}}

@@ -1,4 +1,4 @@
-"""SSESpecification in CreateTable and UpdateTable. Expected texts: see `router/tables/encryption.py`."""
+"""SSESpecification in CreateTable and UpdateTable. Expected texts: see `trizone/api/tables/encryption.py`."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from tests.support.fakes.router_tables import INVALID
+from trizone.api.tables.encryption import changed_key, key_of
 from trizone.dynamo.errors import ApiError
-from trizone.router.tables.encryption import changed_key, key_of
 
 KMS = "arn:aws:kms:us-east-1:000000000000:"
 OWN = f"{KMS}key/k-1"

@@ -4,16 +4,16 @@ import pytest
 from msgspec.structs import replace
 
 from tests.support.builders.router import OfflineCatalog, request_context, router_settings
+from trizone.api.arns import Arns
+from trizone.api.tables.table_description import describe
 from trizone.cluster.archive.records import recorded_table, restored_table
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.journals import in_state, without_journal
-from trizone.router.access.permissions import Arns
 from trizone.router.apis.dynamodb import create_table, update_table, update_time_to_live
 from trizone.router.tables.global_tables import made_global_table
 from trizone.router.tables.strong import check_deletable, check_strong_request
-from trizone.router.tables.table_description import describe
 
 HERE, SECOND, THIRD, FOURTH = REGIONS = ("us-east-1", "us-east-2", "us-west-2", "eu-west-1")
 STRONG = {"MultiRegionConsistency": "STRONG"}

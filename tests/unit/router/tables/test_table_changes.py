@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from tests.support.fakes.router_tables import ARN, NOW, POLICY, Catalog, ask, error, on_demand
+from trizone.api.tables.attachments import stream_label
 from trizone.dynamo.errors import ApiError
-from trizone.router.tables.attachments import stream_label
 
 TABLE = {"ResourceArn": f"{ARN}abc"}
 

@@ -29,7 +29,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeySchema, Table, Throughput
 from trizone.router.apis.dynamodb import create_table, describe_table, list_tables
-from trizone.router.plan import Call
+from trizone.router.core.plan import Call
 from trizone.router.tables import table_changes
 
 # --- DescribeTable, ListTables ---

@@ -1,4 +1,4 @@
-"""What one UpdateTable request may change together. Expected texts: see `router/tables/update_rules.py`."""
+"""What one UpdateTable request may change together. Expected texts: see `trizone/api/tables/update_rules.py`."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from tests.support.fakes.router_tables import INVALID, UNITS
+from trizone.api.tables.update_rules import check_changes, occupies_table
 from trizone.dynamo.errors import ApiError
-from trizone.router.tables.update_rules import check_changes, occupies_table
 
 NONE = (
     "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, GlobalSecondaryIndexUpdates, "

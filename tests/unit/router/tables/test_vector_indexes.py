@@ -9,6 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.support.fakes.router_tables import ALL, INVALID, UNITS, Catalog, ask, context, error, new, provisioned
+from trizone.api.tables.index_updates import check_table_can_go
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
@@ -17,7 +18,6 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeyRefusal, Table
 from trizone.router.apis.dynamodb.create_table import table_of
 from trizone.router.backups.overrides import with_overrides
-from trizone.router.tables.index_updates import check_table_can_go
 
 Json = dict[str, Any]
 ON_DEMAND_ONLY = f"{INVALID}Vector indexes are only supported for PAY_PER_REQUEST tables"

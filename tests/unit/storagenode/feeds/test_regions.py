@@ -21,9 +21,9 @@ from trizone.cluster.runtime.clock import Trust
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import made_global, replica_of
+from trizone.storagenode.connections.router_connection import Responder, RouterConnection
 from trizone.storagenode.feeds.region_feed import HOLD_SECONDS, WAIT_MS_MAX
 from trizone.storagenode.feeds.regions import CHECKPOINT_SECONDS
-from trizone.storagenode.requests import Responder, RouterConnection
 from trizone.storagenode.state.changes.readers import region_fill, region_reader
 
 TABLE = global_table(EAST, WEST)[EAST]

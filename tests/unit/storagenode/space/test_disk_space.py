@@ -15,7 +15,7 @@ from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.runtime.ballast import Ballast
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.storagenode.log.errors import LogBroken
+from trizone.storagenode.core.log_errors import LogBroken
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.starting import when_there_is_room
 from trizone.storagenode.storage import stop_files

@@ -14,7 +14,7 @@ from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SeededRandom
 from tests.unit.storagenode.storage.stores import put
-from trizone.storagenode.identity import accept_loss, start_identity
+from trizone.storagenode.core.identity import accept_loss, start_identity
 from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import StoreBroken, StoreFull

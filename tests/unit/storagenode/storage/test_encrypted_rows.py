@@ -12,6 +12,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
 from trizone.dynamo.table import DataKey, KeySchema, Table, TableKeys, encode_table
 from trizone.replication.messages import NORMAL, Entry
+from trizone.storagenode.core.store_errors import StoreBroken, StoreLocked
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.encrypted import encrypt_payload
 from trizone.storagenode.state.locked import STEP_ENTRIES, LockedMachine, has_deferred
@@ -19,7 +20,6 @@ from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.errors import StoreBroken, StoreLocked
 from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore

@@ -11,8 +11,8 @@ import pytest
 from tests.support.damage.pages import WRONG_TRANSACTIONS, Pages, change_last_transaction, put_back
 from tests.support.damage.stores import KEYS, READS, WRITES, batch_at
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
+from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreFull
 from trizone.storagenode.storage import layout, lmdb_environment, lmdb_store
-from trizone.storagenode.storage.errors import DAMAGE, StoreBroken, StoreFull
 from trizone.storagenode.storage.integrity import tallies, verified_reads
 from trizone.storagenode.storage.integrity.crash_file import retire_crashing_stores
 from trizone.storagenode.storage.integrity.verification import Verification

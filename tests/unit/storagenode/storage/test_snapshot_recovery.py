@@ -20,7 +20,7 @@ from trizone.replication.log import Log
 from trizone.replication.membership import Membership
 from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
-from trizone.storagenode.log.errors import LogBroken, LogCorrupt
+from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.replacing.start import StoreStarter
 from trizone.storagenode.space.disk_space import DiskSpace

@@ -8,7 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.unit.storagenode.storage.stores import keys, make_stores, put
-from trizone.storagenode.storage.errors import StoreBroken, StoreFull
+from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.memory_environment import BYTES_MAX
 

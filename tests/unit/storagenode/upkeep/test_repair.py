@@ -11,7 +11,7 @@ from tests.support.samples.partition import item, leader_with_an_item
 from tests.support.simulated.stores import MemoryRestoration
 from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.wire import replication_pb2
-from trizone.storagenode.log.errors import LogUnreadable
+from trizone.storagenode.core.log_errors import LogUnreadable
 from trizone.storagenode.replicas.health import WHOLE, Damage
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.upkeep.repair import RETRY_INTERVAL_S, UNREADABLE_TIMEOUT_S

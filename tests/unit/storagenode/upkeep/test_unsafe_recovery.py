@@ -11,7 +11,7 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
 from trizone.replication.messages import Entry
-from trizone.storagenode.identity import start_identity
+from trizone.storagenode.core.identity import start_identity
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.upkeep.unsafe_recovery import AHEAD, RecoveryRefused, StoppedNode, Survivor, risk
 

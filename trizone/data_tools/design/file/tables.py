@@ -8,14 +8,14 @@ from typing import Annotated, Any, Literal, TypeAlias, cast, get_args
 import msgspec
 from msgspec import Meta
 
+from trizone.api.shapes.model import shapes
+from trizone.api.tables.index_checks import check_indexes
+from trizone.api.tables.table_checks import check_key_order
 from trizone.data_tools.design.file.sections import check_known, dotted, section
 from trizone.data_tools.design.model import DesignError, Entity, KeyPath
 from trizone.data_tools.design.table_request import table_request
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema, ScalarType, Table, Throughput
-from trizone.router.shapes.model import shapes
-from trizone.router.tables.index_checks import check_indexes
-from trizone.router.tables.table_checks import check_key_order
 
 _Units: TypeAlias = Annotated[int, Meta(ge=1, le=10**9)] | None
 _Name: TypeAlias = Annotated[str, Meta(min_length=1, max_length=255)]

@@ -1,0 +1,1 @@
+"""Records a check's requests inside the test server, and injects the faults of its trials."""

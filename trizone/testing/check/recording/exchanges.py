@@ -10,10 +10,10 @@ from typing import Any, Final, TypeAlias
 
 import orjson
 
+from trizone.api.members import RequestMember
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import canonical_value
-from trizone.router.apis.dynamodb import DYNAMODB
-from trizone.router.items.members import RequestMember
+from trizone.router.introspection import DYNAMODB
 from trizone.testing.check.model import CallSite, Exchange, Origin, Values
 
 PATHS_MAX: Final = 200

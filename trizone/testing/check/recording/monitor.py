@@ -15,12 +15,12 @@ import msgspec
 import orjson
 from msgspec.structs import replace
 
+from trizone.api.http.messages import HttpRequest, HttpResponse, Respond
 from trizone.cluster.catalog.mappings import HOST_PATH
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.net.http_client import HttpClient
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import internal
-from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
 from trizone.testing.check.model import Exchange, Origin
 from trizone.testing.check.recording.exchanges import consistent, exchange_of, items_in_request, members_of, note_reply
 from trizone.testing.check.recording.observed_cluster import ObservedCluster, relay, send_to_tenant
@@ -35,7 +35,7 @@ LAGS: Final = ("stale-reads", "stale-index")
 _MAPPING_PATHS: Final = (HOST_PATH.encode(), b"/2015-03-31/event-source-mappings")
 _TABLE_CHANGES: Final = ("CreateTable", "UpdateTable", "DeleteTable")
 
-_log = logging.getLogger(__name__)
+_log = logging.getLogger("trizone.single_process.monitor")  # its released name in JSON logs
 
 
 class Monitor:

@@ -10,11 +10,11 @@ from typing import Any, Final, TypeAlias
 import msgspec
 import orjson
 
+from trizone.api.http.messages import JSON, NO_REPLY, HttpRequest, HttpResponse
+from trizone.api.members import RequestMember
+from trizone.api.shapes.model import DYNAMODB_TARGET
 from trizone.cluster.faults.model import PATH, Fault, FaultStatus
 from trizone.cluster.net.http_client import HttpClient, HttpError
-from trizone.router.http.messages import JSON, NO_REPLY, HttpRequest, HttpResponse
-from trizone.router.items.members import RequestMember
-from trizone.router.shapes.model import DYNAMODB_TARGET
 from trizone.testing.check.model import Values
 from trizone.testing.check.recording.exchanges import key_of, values_of
 from trizone.testing.server.tenant import Tenant

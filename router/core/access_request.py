@@ -1,0 +1,50 @@
+"""Describes one permission that a request needs: an IAM action on a resource. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Set as AbstractSet
+from enum import Enum
+from typing import Any, NamedTuple
+
+from trizone.api.arns import Arns
+from trizone.dynamo.table import Table
+from trizone.router.core.context import RequestContext
+
+Details = Callable[[Table | None, AbstractSet[str]], dict[str, tuple[str, ...]]]
+"""Computes the request's own condition keys. Some need the table's key schema (the table may not exist). The second
+argument names the required keys; the result may have more.
+"""
+
+
+class Need(Enum):
+    """What happens without an Allow. A Deny holds in every case."""
+
+    REQUIRED = "the request is refused"
+    EXPECTED = "the router warns: AWS would refuse the request, but a release of Trizone served it"
+    OPTIONAL = "nothing: it is another name for a resource of the request"
+
+
+class AccessRequest(NamedTuple):
+    """An `action` such as "dynamodb:GetItem" on the ARN `resource`. `table` names the resource's table, or is "".
+    `exists` is False if the request creates that table. `is_known` is False if the resource is a catalog record that
+    this router lacks, or has another name that only `look_up` finds.
+
+    `tags` are the resource's, unless it belongs to `table`, and `region` is its region if that is not the request's.
+    `look_up` reads what the catalog does not tell, and returns the accesses that take this one's place.
+    """
+
+    action: str
+    resource: str
+    table: str = ""
+    details: Details = lambda _table, _wanted: {}
+    exists: bool = True
+    is_known: bool = True
+    need: Need = Need.REQUIRED
+    tags: Mapping[str, str] = {}
+    region: str = ""
+    look_up: Callable[[RequestContext], Awaitable[list[AccessRequest]]] | None = None
+
+
+Permissions = Callable[[str, dict[str, Any], Arns], Iterator[AccessRequest]]
+"""From an operation's name and a request of its shape. Raises ApiError if the request is malformed."""

@@ -1,0 +1,120 @@
+"""The request context that an operation gets in addition to the body."""
+
+from __future__ import annotations
+
+from functools import partial
+from hashlib import blake2b
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from uuid import UUID
+
+import msgspec
+
+from trizone.cluster.archive.keys import Unlock
+from trizone.cluster.objects.storage import ObjectStorage
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.step_runner import StepRunner
+from trizone.cluster.runtime.steps import Steps, at_once
+from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
+from trizone.router.core.plan import Plan, UnfinishedPlan
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from trizone.cluster.requests.executor import CallRunner
+    from trizone.cluster.runtime.tasks import Tasks
+    from trizone.dynamo.strict import StrictRule
+    from trizone.dynamo.table import Table
+    from trizone.router.core.catalog import RouterCatalog
+    from trizone.router.core.principal import Principal
+
+_Result = TypeVar("_Result")
+_new_hash = blake2b(digest_size=8).copy  # faster than the constructor
+
+
+def _without_gateway(*_: object) -> NoReturn:
+    raise AssertionError("only a gateway's context can run other operations")
+
+
+class RequestContext(msgspec.Struct, kw_only=True):
+    """One request, and the parts of the router that carry it out.
+
+    `account` is the access key or "", `invocation_id` the SDK's `amz-sdk-invocation-id` or "", `body_crc` the CRC-32 of
+    the body (0 without an invocation id, for only operation ids need it), `host` the Host header. `invoke`
+    runs another operation for the same `caller`: see `Gateway.invoke`. `background` owns work that outlasts a request.
+    """
+
+    request_id: str = ""
+    operation: str = ""
+    account: str = ""
+    invocation_id: str = ""
+    body_crc: int = 0
+    catalog: RouterCatalog
+    executor: CallRunner
+    clock: Clock
+    random: RandomSource
+    region: str = "us-east-1"
+    account_id: str = DEFAULT_ACCOUNT_ID
+    """The account in every ARN: a cluster has one."""
+    host: str = ""
+    settings: RouterSettings
+    strict_rules: frozenset[StrictRule] = frozenset()
+    """The rules that the setting `strict` has turned on."""
+    storage: ObjectStorage
+    unlock: Unlock
+    check_in_replica: Callable[[str, dict[str, Any], Principal | None, Table | None], None] = _without_gateway
+    caller: Principal | None = None
+    invoke: Callable[[str, dict[str, Any], Principal | None, str, bool], Awaitable[bytes]] = _without_gateway
+    background: Tasks
+    steps: StepRunner
+    is_large: bool = False
+    """Whether the body is so large that other requests are served between the steps of its planning."""
+    fixed_id: str = ""
+    """The TableId or mapping UUID that the request creates or concerns. A table with another one counts as missing."""
+    is_rollback: bool = False
+    """Whether a stack is putting back what was stored before, to which the rules for new policies do not apply."""
+    held_s: float = 0.0
+    """How long the answer was held back on purpose, which does not make the request slow."""
+    tag: int = 0
+    """Not 0 for an SDK's first attempt at a write. It differs between requests, even if their invocation ids do not."""
+    is_retry: bool = False
+    """Whether the SDK has given this attempt at a write another number than 1."""
+    _once: bytes = b""
+
+    def plan_in_steps(self, steps: Steps[Plan]) -> Plan:
+        """Return the plan that the steps make, or for a large request one that runs them later. Raises ApiError."""
+        return UnfinishedPlan(partial(self.steps.run, steps), self.executor) if self.is_large else at_once(steps)
+
+    async def compute(self, steps: Steps[_Result]) -> _Result:
+        """Return the steps' result. Only a large request pauses between them."""
+        return await self.steps.run(steps) if self.is_large else at_once(steps)
+
+    def new_id(self) -> str:
+        """The UUID of a new table or mapping."""
+        return self.fixed_id or str(UUID(bytes=self.random.bytes(16), version=4))
+
+    def operation_id(self, index: int = 0) -> int:
+        """The id by which a partition deduplicates a retried write; never 0. `index` distinguishes batch members.
+
+        An SDK retry has the same invocation id and body, so it gets the same operation id on any router. Without an
+        invocation id, it is derived from the unique request id.
+        """
+        if not self._once:
+            self._once = self._source()
+        hashed = _new_hash()
+        hashed.update(self._once + index.to_bytes(4, "big"))
+        return int.from_bytes(hashed.digest(), "big") or 1
+
+    def without_invocation_id(self) -> RequestContext:
+        """A copy whose writes share no operation id with the SDK's other attempts."""
+        return msgspec.structs.replace(self, invocation_id="", tag=0, is_retry=False, _once=b"")
+
+    def with_invocation_id(self, invocation_id: str) -> RequestContext:
+        """A copy whose operation ids derive from this invocation id."""
+        return msgspec.structs.replace(self, invocation_id=invocation_id, _once=b"")
+
+    def _source(self) -> bytes:
+        if not self.invocation_id:
+            return self.request_id.encode()
+        parts = (self.account, self.invocation_id, self.operation, str(self.body_crc))
+        return b"".join(len(part).to_bytes(4, "big") + part.encode() for part in parts)

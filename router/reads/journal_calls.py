@@ -1,0 +1,165 @@
+"""Takes the writes and consistent reads of a table with strong consistency to the replicator that owns its journal.
+
+A write is sent once. If the stream breaks before the reply, its outcome is unknown. A read first waits for a barrier,
+which is sent again freely, and then goes to its partition as any other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from itertools import count
+from typing import Final, TypeAlias
+
+from trizone.cluster.failures import error_of, failed_action
+from trizone.cluster.net.owner_stream import OwnerStream
+from trizone.cluster.net.transport import Transport
+from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.executor import OUTSTANDING_MAX, REQUEST_TIMEOUT_MAX_S, Done
+from trizone.cluster.requests.writes import PlainPut
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.settings import RouterSettings
+from trizone.cluster.wire import regions_pb2, storage_pb2
+from trizone.dynamo.errors import may_repeat, overloaded, unavailable
+from trizone.router.core.conditions import wire_action
+
+METHOD: Final = "Replicator/Strong"
+SWEEP_SECONDS: Final = 0.25
+REMEMBERED_MAX: Final = 20_000
+REMEMBERED_BYTES_MAX: Final = 1 << 10
+NO_REPLICATORS: Final = "A table with strong consistency needs the router's setting `replicators`"
+
+_TOO_LARGE: Final = failed_action(may_repeat("A table changed while the request was under way"))
+_Answer: TypeAlias = Callable[[storage_pb2.ActionResult], None]
+
+
+@dataclass(slots=True)
+class _Pending:
+    request: regions_pb2.StrongRequest
+    answer: _Answer
+    deadline: float
+    sent: bool = False
+
+
+class JournalCalls:
+    """`submit` sends a call to its partition."""
+
+    def __init__(
+        self,
+        transport: Transport,
+        clock: Clock,
+        settings: RouterSettings,
+        submit: Callable[[Call, Done], None],
+    ) -> None:
+        self._clock, self._settings, self._submit = clock, settings, submit
+        self._stream = OwnerStream(transport, settings.replicators, METHOD, self._replied, self._owner_changed)
+        self._pending: dict[int, _Pending] = {}
+        self._ids = count(1)
+        self._tasks = Tasks()
+        # By HTTP request and operation id (0: the barrier). A request that is planned again, because another of its
+        # tables changed, must not write twice, and one that reads several partitions needs one barrier.
+        self._results: dict[tuple[str, int, int], bytes] = {}
+        self._older_results = self._results.copy()
+
+    def takes(self, call: Call, done: Done) -> bool:
+        """Start the call and return True, unless it does not involve the journal."""
+        match operation := call.operation:
+            case storage_pb2.Get(consistent=True) | storage_pb2.Query(consistent=True):
+                self._send(call, 0, None, partial(self._read, call, done))
+            case storage_pb2.Writes(atomic=False):
+                self._write_all(call, operation, done)
+            case PlainPut() | storage_pb2.Put() | storage_pb2.Update() | storage_pb2.Delete():
+                self._send(call, call.operation_id, wire_action(operation), lambda result: done(_reply(result)))
+            case _:
+                return False
+        return True
+
+    def close(self) -> None:
+        """End the stream, and the calls with it."""
+        self._tasks.cancel()
+        self._fail(list(self._pending))
+
+    def _read(self, call: Call, done: Done, barrier: storage_pb2.ActionResult) -> None:
+        if barrier.HasField("failure"):
+            done(error_of(barrier.failure))
+        else:
+            self._submit(call, done)
+
+    def _write_all(self, call: Call, writes: storage_pb2.Writes, done: Done) -> None:
+        plain = zip(writes.keys, writes.items, writes.sizes, strict=False)
+        actions = [wire_action(PlainPut(*each) if each[1] else storage_pb2.Delete(key=each[0])) for each in plain]
+        actions += writes.actions
+        results: dict[int, storage_pb2.ActionResult] = {}
+
+        def answer(index: int, result: storage_pb2.ActionResult) -> None:
+            results[index] = result
+            if len(results) == len(actions):
+                done(storage_pb2.Reply(transact={"results": [results[index] for index in sorted(results)]}))
+
+        for index, (action, operation_id) in enumerate(zip(actions, writes.operation_ids, strict=True)):
+            self._send(call, operation_id, action, partial(answer, index), unmetered=writes.unmetered)
+
+    def _send(
+        self, call: Call, operation_id: int, write: storage_pb2.Action | None, answer: _Answer, unmetered: bool = False
+    ) -> None:
+        assert call.table.journal is not None
+        key = (call.request_id, call.table.id, operation_id)
+        if (known := self._results.get(key, self._older_results.get(key))) is not None:
+            answer(storage_pb2.ActionResult.FromString(known))
+        elif not self._settings.replicators:
+            answer(failed_action(unavailable(NO_REPLICATORS)))
+        elif len(self._pending) >= OUTSTANDING_MAX:
+            answer(failed_action(overloaded(may_have_written=False)))
+        else:
+            request = regions_pb2.StrongRequest(
+                id=next(self._ids), journal=call.table.journal.id, write=write, unmetered=unmetered, brief=call.brief
+            )
+            deadline = self._clock.boottime() + min(self._settings.retry_seconds, REQUEST_TIMEOUT_MAX_S)
+            pending = self._pending[request.id] = _Pending(request, partial(self._remember, key, answer), deadline)
+            self._transmit(pending)
+            if request.id == 1:
+                self._tasks.restarting("journal_stream", self._stream.run)
+                self._tasks.repeating("journal_deadlines", self._expire, lambda: SWEEP_SECONDS)
+
+    def _remember(self, key: tuple[str, int, int], answer: _Answer, result: storage_pb2.ActionResult) -> None:
+        if key[0]:
+            if len(self._results) >= REMEMBERED_MAX:
+                self._older_results, self._results = self._results, {}
+            kept = result if result.ByteSize() <= REMEMBERED_BYTES_MAX else _TOO_LARGE
+            self._results[key] = kept.SerializeToString()  # the message would keep its whole batch in memory
+        answer(result)
+
+    def _transmit(self, pending: _Pending) -> None:
+        if (owner := self._stream.owner) is not None:
+            pending.sent = True
+            pending.request.deadline_ms = max(1, int((pending.deadline - self._clock.boottime()) * 1000))
+            owner.send(regions_pb2.StrongRequests(requests=[pending.request]).SerializeToString())
+
+    def _replied(self, message: bytes) -> None:
+        for reply in regions_pb2.StrongReplies.FromString(message).replies:
+            if (pending := self._pending.pop(reply.id, None)) is not None:
+                pending.answer(reply.result)
+
+    def _owner_changed(self) -> None:
+        self._fail([id_ for id_, each in self._pending.items() if each.sent and each.request.HasField("write")])
+        for pending in self._pending.values():
+            self._transmit(pending)
+
+    def _fail(self, ids: list[int]) -> None:
+        for pending in [self._pending.pop(id_) for id_ in ids]:
+            error = may_repeat if pending.sent and pending.request.HasField("write") else unavailable
+            pending.answer(failed_action(error("No replicator of this region answered in time; try again")))
+
+    async def _expire(self) -> None:
+        late = self._clock.boottime() - 2 * SWEEP_SECONDS  # the owner's own answer says more
+        self._fail([id_ for id_, each in self._pending.items() if each.deadline <= late])
+
+
+def _reply(result: storage_pb2.ActionResult) -> storage_pb2.Reply:
+    return (
+        storage_pb2.Reply(failure=result.failure)
+        if result.HasField("failure")
+        else storage_pb2.Reply(write=result.write)
+    )

@@ -1,0 +1,134 @@
+"""Reads and changes the settings of a global table's replica in another region.
+
+A request is stored in the local table. Replicators carry it with the definitions that they exchange, and bring back the
+replica's settings. Changes are computed here and applied there by compare-and-set. All functions raise ApiError.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from trizone.api.tables.attachments import attachments_of, with_attachments
+from trizone.api.tables.contributor_insights import with_insights
+from trizone.api.tables.replicas import is_replica, others, replica_not_found
+from trizone.api.tables.table_checks import check_table_class
+from trizone.api.tables.tags import check_set, keys_of, tags_of
+from trizone.api.tables.update_rules import with_class
+from trizone.cluster.features import Feature
+from trizone.dynamo.errors import table_not_found, unavailable, validation
+from trizone.dynamo.regions import REQUEST_S, replica_of, settings_of, with_settings
+from trizone.dynamo.table import ReplicaRequest, ReplicaSettings, Table
+from trizone.router.access.resource_policies import check_policy, with_policy
+from trizone.router.core.context import RequestContext
+from trizone.router.tables.continuous_backups import with_recovery
+from trizone.router.tables.table_changes import change_table
+from trizone.router.tables.table_lookup import find_table
+
+REMOVAL_WAIT_S: Final = 3.0
+"""How long the removal of a replica waits to hear of its protection. A lost region must stay removable."""
+
+
+async def describe_replica(name: str, region: str, context: RequestContext) -> Table:
+    """The local table with the other region's name and current settings."""
+    return await _answer(await find_table(name, context), region, context, context.clock.boottime() + REQUEST_S)
+
+
+async def invoke_in_replica(operation: str, body: dict[str, Any], replica: Table, context: RequestContext) -> None:
+    """Run a DynamoDB operation on a result of `describe_replica`, as the caller, and wait until it is in force."""
+    body = {member: value for member, value in body.items() if value is not None}
+    until = context.clock.boottime() + REQUEST_S
+    while True:
+        context.check_in_replica(operation, body, context.caller, replica)
+        change = settings_of(replica), settings_of(_changed(replica, operation, body, context))
+        replica = await _answer(replica, replica.region, context, until, *change)
+        if settings_of(_changed(replica, operation, body, context)) == settings_of(replica):
+            return
+
+
+async def check_unprotected(name: str, regions: Collection[str], context: RequestContext) -> None:
+    """Refuse to remove a replica that its tags, its policy or its deletion protection keep (DDB-TABLE-327)."""
+    if not context.catalog.topology.enabled(Feature.STACKS):
+        return
+    table, until = await find_table(name, context), context.clock.boottime() + REMOVAL_WAIT_S
+    asked = [each.region for each in others(table) if each.region in regions and is_replica(table, each.region)]
+    for replica in filter(None, await asyncio.gather(*(_ask(table, region, context, until) for region in asked))):
+        context.check_in_replica("DeleteTable", {"TableName": table.name}, context.caller, replica)
+        if replica.deletion_protection:
+            raise validation(
+                f"Cannot delete table {table.name} in region {replica.region} because it has deletion protection "
+                "enabled. Disable deletion protection first."
+            )
+
+
+def _changed(table: Table, operation: str, body: dict[str, Any], context: RequestContext) -> Table:
+    arn, now = body.get("ResourceArn", ""), context.clock.wall()
+    tags = attachments_of(table, arn).tags
+    match operation:
+        case "UpdateTable" if body.keys() <= {"TableName", "DeletionProtectionEnabled", "TableClass"}:
+            check_table_class(body.get("TableClass"))
+            table = with_class(table, body["TableClass"], now) if "TableClass" in body else table
+            return replace(table, deletion_protection=body.get("DeletionProtectionEnabled", table.deletion_protection))
+        case "UpdateContinuousBackups":
+            return with_recovery(table, body["PointInTimeRecoverySpecification"])
+        case "UpdateContributorInsights":
+            return with_insights(table, body, now)
+        case "TagResource":
+            return with_attachments(table, arn, tags=check_set(tags | tags_of(body["Tags"])))
+        case "UntagResource":
+            removed = keys_of(body["TagKeys"])
+            return with_attachments(table, arn, tags={key: tags[key] for key in tags if key not in removed})
+        case "PutResourcePolicy":
+            return with_policy(table, body, check_policy(body["Policy"], context), context)
+        case "DeleteResourcePolicy":
+            return with_attachments(table, arn, resource_policy="")
+    raise validation(f"This {operation} request must be sent to the region {table.region} itself")
+
+
+async def _answer(table: Table, region: str, context: RequestContext, until: float, *change: ReplicaSettings) -> Table:
+    replica = await _ask(table, region, context, until, *change) if context.clock.boottime() < until else None
+    if replica is None:
+        raise unavailable(f"The replica of {table.name} in {region} does not answer: check trizone regions status")
+    return replica
+
+
+async def _ask(
+    table: Table, region: str, context: RequestContext, until: float, *change: ReplicaSettings
+) -> Table | None:
+    """The replica after a request, or None at the boot time `until`. `change`: the expected and wanted settings."""
+    catalog = context.catalog
+
+    async def find() -> Table:
+        if (newest := catalog.topology.table(table.id)) is None or newest.name != table.name:
+            raise table_not_found(table.name)
+        if region == newest.region or not is_replica(newest, region):
+            raise replica_not_found(newest, region)
+        return newest
+
+    def with_request(newest: Table) -> Table:
+        earlier = (newest.replica_requests.get(region), newest.replica_answers.get(region))
+        stamp = max([int(context.clock.wall() * 1000), *(each.stamp + 1 for each in earlier if each)])
+        request = ReplicaRequest(stamp, context.clock.wall() + until - context.clock.boottime(), *change)
+        return replace(newest, replica_requests=newest.replica_requests | {region: request})
+
+    stamp = (await change_table(find, with_request, context)).replica_requests[region].stamp
+    while True:
+        epoch, version = catalog.topology.at
+        newest = await find()
+        if (answer := newest.replica_answers.get(region)) and answer.stamp >= stamp:
+            return _as_replica(newest, region, answer.settings)
+        if not await catalog.wait_for(epoch, version + 1, until - context.clock.boottime()):
+            return None
+
+
+def _as_replica(table: Table, region: str, settings: ReplicaSettings) -> Table:
+    entry = replica_of(table, region)
+    assert entry is not None
+    streams = (replace(table.stream, label=settings.stream_label),) if table.stream and settings.stream_label else ()
+    own = replace(entry, since=settings.since)
+    replicas = tuple(own if each is entry else each for each in table.replicas)
+    view = replace(table, region=region, replicas=replicas, streams=streams, stream_attachments={}, destinations=())
+    return with_settings(view, settings)

@@ -1,0 +1,126 @@
+"""A node's stream to auto-admin: it sends reports and receives the catalog. The node keeps serving without it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Protocol
+
+from trizone.cluster.clients.admin import RESUME_WINDOW_S, AdminClient, Updates
+from trizone.cluster.features import SUPPORTED_LEVEL
+from trizone.cluster.net.transport import Stream, Transport, TransportError
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.wire import common_pb2, node_pb2
+from trizone.replication.lease import NEVER
+from trizone.storagenode.control.reports import NodeState, ReportDelta
+
+METHOD = "Node/Session"
+RECONNECT_SECONDS = 0.2
+WHOLE_INTERVALS = 30
+"""Intervals between full reports. Those in between carry only changes."""
+PAUSES, PAUSE_MAX = 10, 0.1
+"""Changes are batched for this multiple of the last report's duration, up to this many seconds."""
+DELETION_PAUSE_SECONDS, LAZY_DELETION_PAUSE_SECONDS = 0.003, 0.001
+"""On a machine with few cores, the reply to DeleteTable would otherwise wait for all nodes to drop their replicas."""
+BURST_SECONDS = 0.02
+"""After a quiet time, this much of the pauses is waived: CreateTable waits for the second or third report."""
+
+_log = logging.getLogger("trizone.storagenode.admin_session")  # its released name in JSON logs
+
+
+class SessionReports(Protocol):
+    """The source of the session's reports."""
+
+    def report(self, news: ReportDelta | None = None) -> node_pb2.Report:
+        """The node's current state. With `news`, it includes only the replicas that changed."""
+        ...
+
+    def state(self) -> NodeState:
+        """A value that changes whenever there is something new to report."""
+        ...
+
+    def sign_of_life(self) -> node_pb2.Report:
+        """A report that nothing has changed since the last one."""
+        ...
+
+
+class AdminSession:
+    """Keeps one stream to auto-admin's leader. Other members redirect to the leader and close the stream."""
+
+    def __init__(
+        self,
+        clock: Clock,
+        reports: SessionReports,
+        transport: Transport,
+        addresses: Sequence[str],
+        interval: float,
+    ) -> None:
+        self._clock = clock
+        self._reports = reports
+        self._admin = AdminClient(transport, addresses)
+        self._interval = interval
+        self._changed = asyncio.Event()
+        self._updated_at = NEVER
+        self._intervals = 0  # since the last full report
+
+    def changed(self) -> None:
+        """Something worth reporting changed: report now rather than at the next interval."""
+        self._changed.set()
+
+    async def run(self, on_update: Callable[[common_pb2.CatalogUpdate], None]) -> None:
+        """Report, and pass catalog updates to `on_update`, until cancelled."""
+        while True:
+            await self._admin.follow(METHOD, partial(self._serve, on_update))
+            await asyncio.sleep(RECONNECT_SECONDS)
+
+    async def _serve(
+        self, on_update: Callable[[common_pb2.CatalogUpdate], None], stream: Stream, updates: Updates
+    ) -> None:
+        tasks = Tasks()
+        tasks.restarting("report", partial(self._report, stream))
+        tasks.restarting("report_timer", self._tick)
+        try:
+            async for update in updates:
+                if update.removed_tables and not update.tables:
+                    await asyncio.sleep(DELETION_PAUSE_SECONDS if update.partitions else LAZY_DELETION_PAUSE_SECONDS)
+                on_update(update)
+                self._updated_at = self._clock.boottime()
+        finally:
+            tasks.cancel()
+
+    async def _tick(self) -> None:
+        while True:
+            self._changed.set()
+            await asyncio.sleep(self._interval)
+            self._intervals += 1
+
+    async def _report(self, stream: Stream) -> None:
+        told: NodeState | None = None
+        resume_at = NEVER
+        try:
+            while True:
+                await self._changed.wait()
+                self._changed.clear()
+                began = self._clock.boottime()
+                state = self._reports.state()
+                if told is None or self._intervals >= WHOLE_INTERVALS:
+                    report = self._reports.report()
+                    self._intervals = 0 if told else report.node.node % WHOLE_INTERVALS  # not all nodes at once
+                elif state == told:
+                    report = self._reports.sign_of_life()
+                else:
+                    report = self._reports.report(state.since(told))
+                report.resumes = told is None and began - self._updated_at < RESUME_WINDOW_S
+                told = state
+                report.supported_level = SUPPORTED_LEVEL
+                await stream.send(report.SerializeToString())
+                now = self._clock.boottime()
+                resume_at = max(resume_at, now - BURST_SECONDS) + min(PAUSES * (now - began), PAUSE_MAX)
+                await asyncio.sleep(max(resume_at - now, 0.0))
+        except TransportError as error:
+            _log.debug("the session with auto-admin ended: %s", error)
+        finally:
+            stream.close()  # else auto-admin would wait for the next report

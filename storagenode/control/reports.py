@@ -1,0 +1,158 @@
+"""Builds a node's reports to auto-admin."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
+
+from trizone.cluster.catalog.convert import node_to_wire
+from trizone.cluster.catalog.record_map import differing, where
+from trizone.cluster.catalog.topology import NodePlace, Partition, PartitionState, Topology
+from trizone.cluster.runtime.cpu import CpuUse
+from trizone.cluster.runtime.disk import Volume
+from trizone.cluster.wire import common_pb2, node_pb2
+from trizone.storagenode.control.replica_reports import ReplicaReports
+from trizone.storagenode.core.local_catalog import LocalCatalog
+from trizone.storagenode.feeds.propagation import Propagation
+from trizone.storagenode.replicas.node_parts import NodeParts
+
+HEARD_SECONDS = 1.0
+"""A node that has answered no beat for longer is not reported as heard."""
+DISK_STEP = 256 * 2**20
+"""Smaller changes in free disk bytes do not trigger a report. On a small disk, the step is 1 % of its size."""
+
+
+class ReportDelta(NamedTuple):
+    """What changed since a report, by partition."""
+
+    changed: frozenset[int]
+    gone: tuple[int, ...]
+    """There is no replica of these any more."""
+
+
+class NodeState(NamedTuple):
+    """Compares equal while a report would be unchanged, apart from small changes in free disk space."""
+
+    node: object
+    replicas: Mapping[int, object]
+    """By partition."""
+
+    def since(self, told: NodeState) -> ReportDelta:
+        """The changes since an earlier state."""
+        ids = differing(told.replicas, self.replicas)
+        gone = tuple(partition for partition in ids if partition not in self.replicas)
+        return ReportDelta(frozenset(ids).difference(gone), gone)
+
+
+def ordered_drops(topology: Topology, node: int) -> list[tuple[int, int]]:
+    """The (partition, replica) pairs that `node` is ordered to drop."""
+    dropped = PartitionState.DROPPED
+    return [
+        (partition.id, replica)
+        for partition in where(topology.partitions, Partition.has_drop_orders)
+        for replica in (
+            [place.replica for place in partition.replicas if place.node == node]
+            if partition.state is dropped
+            else [order.replica for order in partition.dropping if order.node == node]
+        )
+    ]
+
+
+class Reports:
+    """Makes a node's reports."""
+
+    def __init__(
+        self,
+        parts: NodeParts,
+        place: Callable[[], NodePlace],
+        catalog: LocalCatalog,
+        propagation: Propagation,
+        cpu: Callable[[], CpuUse],
+        is_encrypted: Callable[[], bool],
+        *,
+        has_key_service: bool,
+        stamp: Callable[[], bytes],
+    ) -> None:
+        self._stamp = stamp
+        self._is_encrypted, self._has_key_service = is_encrypted, has_key_service
+        self._cpu = cpu
+        self.replicas = ReplicaReports(parts.clock, parts.replicas, propagation)
+        self._identity = parts.identity
+        self._place = place
+        self._clock = parts.clock
+        self._catalog = catalog
+        self._space = parts.space
+        self._volume = Volume("", 0)  # as of the last report
+        self._reserve_bytes = parts.settings.disk_reserve_bytes
+        self._peers = parts.peers
+        self._replicas = parts.replicas
+        self._drops: list[tuple[int, int]] = []
+        self._drops_of: Topology | None = None  # the catalog that orders them
+
+    def report(self, news: ReportDelta | None = None) -> node_pb2.Report:
+        """The node's current state. With `news`, it includes only the replicas that changed."""
+        cpu, self._volume = self._cpu(), self._space.volume
+        return node_pb2.Report(
+            cluster_id=self._identity.cluster_id,
+            node=node_to_wire(self._place()),
+            incarnation=self._identity.incarnation,
+            catalog_epoch=0 if self._catalog.gap else self._catalog.topology.epoch,
+            catalog_version=0 if self._catalog.gap else self._catalog.topology.version,
+            pid=os.getpid(),
+            disk_free=self._space.free,
+            disk_size=self._volume.size,
+            disk_reserve=self._reserve_bytes,
+            disk_id=self._volume.id,
+            trash_bytes=self._space.trash_bytes,
+            short_of_space=self._space.short,
+            impairment=self._peers.vitals.report,
+            encrypted=self._is_encrypted(),
+            has_key_service=self._has_key_service,
+            replicas=self.replicas.reports(None if news is None else news.changed),
+            partial=news is not None,
+            gone=() if news is None else news.gone,
+            dropped_replicas=self._dropped(),
+            heard_nodes=self._heard(),
+            cpu_busy=cpu.busy,
+            cpu_spare=cpu.spare,
+            stamp=self._stamp(),
+        )
+
+    def state(self) -> NodeState:
+        """A value that changes whenever there is something new to report."""
+        replicas = self.replicas.states()
+        space = self._space
+        step = min(DISK_STEP, self._volume.size // 100) or DISK_STEP
+        disk = space.free // step, space.trash_bytes // step, space.short, self._is_encrypted()
+        impairment = self._peers.vitals.report
+        health = impairment.reason, impairment.hung_s
+        return NodeState((self._catalog.topology.at, self._catalog.gap, disk, health, self._dropped()), replicas)
+
+    def sign_of_life(self) -> node_pb2.Report:
+        """A report that nothing has changed since the last one."""
+        identity, cpu = self._identity, self._cpu()
+        record = common_pb2.NodeRecord(node=identity.node)
+        return node_pb2.Report(
+            cluster_id=identity.cluster_id,
+            node=record,
+            heard_nodes=self._heard(),
+            cpu_busy=cpu.busy,
+            cpu_spare=cpu.spare,
+            stamp=self._stamp(),
+            unchanged=True,
+        )
+
+    def _dropped(self) -> list[int]:
+        """Replicas that this node was ordered to drop and that are not here, or not any more."""
+        if self._drops_of is not self._catalog.topology:
+            self._drops_of, self._drops = (
+                self._catalog.topology,
+                ordered_drops(self._catalog.topology, self._identity.node),
+            )
+        return [replica for partition, replica in self._drops if not self._replicas.holds(partition, replica)]
+
+    def _heard(self) -> list[int]:
+        """Other nodes that have lately answered a beat."""
+        since = self._clock.boottime() - HEARD_SECONDS
+        return sorted(node for node, beats in self._peers.leads.items() if beats.last_answer_at > since)

@@ -1,0 +1,137 @@
+"""A node's identity: the id generated at its first start on an empty disk, its cluster, and its start count."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import closing, suppress
+from functools import partial
+
+import msgspec
+
+from trizone.cluster.flush_counts import FlushCounts
+from trizone.cluster.ids import random_id
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.files import read_file, replace_file
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.storagenode.core.log_errors import LogCorrupt
+
+FILE_NAME = "identity.json"
+FORGOTTEN_STARTS_MAX = 100_000
+WATCH_INTERVAL_S = 1.0
+_BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral", "ephemeral.new", "crash")
+"""What an empty data directory may hold. The root of an ext4 volume has `lost+found`."""
+_ENCRYPTED = " (encrypted: it needs a release after 0.2.0)"
+"""Follows the cluster's id in the file. Older releases then take the folder for another cluster's, and say so."""
+
+
+class IdentityError(Exception):
+    """The data directory belongs to somebody else, or its identity cannot be read. The text is one plain sentence."""
+
+
+class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
+    """`incarnation` is raised durably at each start, before anything is sent."""
+
+    cluster_id: str
+    node: int
+    incarnation: int
+    accepted_losses: int = 0
+    """How often an operator has let the node go on after it lost data."""
+    keeps_checkpoints: bool = False
+    """Older releases write to stores without regard for their checkpoints. Their first step removes this field."""
+
+    def counted(self, log_flushes: int) -> int:
+        """The node's count of flushes. An accepted loss lifts it above all that witnesses have heard."""
+        return (self.accepted_losses << 48) + log_flushes
+
+
+class DowngradeGuard:
+    """Keeps older releases out of a folder with encrypted data, which they would delete as damaged."""
+
+    def __init__(self, disk: Disk, directory: str, identity: Identity) -> None:
+        """Blocks. Raises OSError."""
+        self._write = partial(_write, disk, directory, identity, is_encrypted=True)
+        self.is_set = _is_encrypted(read_file(disk, f"{directory}/{FILE_NAME}"))
+
+    def set(self) -> None:
+        """Encrypted data is on the disk, or about to be written. This blocks, once in the folder's life."""
+        if not self.is_set:
+            with suppress(OSError):  # callers are in the middle of a step; the next one tries again
+                self._write()
+                self.is_set = True
+
+
+def start_identity(
+    disk: Disk, directory: str, cluster_id: str, random: RandomSource, forget_checkpoints: Callable[[], None]
+) -> Identity:
+    """The identity for this start, already durable: a new node on an empty directory, else the same node once more.
+
+    Calls `forget_checkpoints` first if an older release ran last. Raises IdentityError.
+    """
+    disk.make_directory(directory)
+    content = read_file(disk, f"{directory}/{FILE_NAME}")
+    if content is None:
+        if others := [name for name in disk.list(directory) if name not in _BEFORE_IDENTITY]:
+            raise IdentityError(
+                f"{directory} holds {others[0]!r} but no {FILE_NAME}: it is not a storage node's data directory, "
+                "or its identity was lost; start on an empty directory to join as a new node."
+            )
+        identity = Identity(cluster_id, random_id(random), 1)
+    else:
+        identity = _next(directory, content, cluster_id)
+        if not identity.keeps_checkpoints:
+            forget_checkpoints()
+    identity = msgspec.structs.replace(identity, keeps_checkpoints=True)
+    _write(disk, directory, identity, is_encrypted=_is_encrypted(content))
+    return identity
+
+
+def check_identity(disk: Disk, directory: str) -> None:
+    """Raise IdentityError if the directory was emptied or moved."""
+    with suppress(OSError):  # a failing disk is not known to be empty
+        if not disk.exists(f"{directory}/{FILE_NAME}"):
+            raise IdentityError(
+                f"{directory}/{FILE_NAME} was removed while the node ran: "
+                "put the directory back, or start on an empty one to join as a new node."
+            )
+
+
+async def watch_identity(disk: Disk, directory: str) -> None:
+    """Raise IdentityError once the directory was emptied or moved. Writes to its open files would still succeed."""
+    while True:
+        await asyncio.sleep(WATCH_INTERVAL_S)
+        check_identity(disk, directory)
+
+
+def accept_loss(disk: Disk, directory: str, cluster_id: str) -> None:
+    """Let a stopped node start although it has forgotten flushes. Raises IdentityError, OSError."""
+    content = read_file(disk, f"{directory}/{FILE_NAME}") or b""
+    last = _next(directory, content, cluster_id)
+    lifted = msgspec.structs.replace(
+        last, incarnation=last.incarnation + FORGOTTEN_STARTS_MAX, accepted_losses=last.accepted_losses + 1
+    )
+    _write(disk, directory, lifted, is_encrypted=_is_encrypted(content))
+    with closing(FlushCounts(disk, directory)) as counts:
+        counts.mark(0, 0)
+        counts.save(counts.heard)
+
+
+def _is_encrypted(content: bytes | None) -> bool:
+    return content is not None and _ENCRYPTED.encode() in content
+
+
+def _write(disk: Disk, directory: str, identity: Identity, *, is_encrypted: bool) -> None:
+    stored = msgspec.structs.replace(identity, cluster_id=identity.cluster_id + (_ENCRYPTED if is_encrypted else ""))
+    replace_file(disk, directory, FILE_NAME, msgspec.json.encode(stored))
+
+
+def _next(directory: str, content: bytes, cluster_id: str) -> Identity:
+    try:
+        last = msgspec.json.decode(content, type=Identity)
+    except msgspec.DecodeError as error:
+        raise IdentityError(f"{directory}/{FILE_NAME} cannot be read ({error}): {LogCorrupt.REMEDY}") from error
+    if (owner := last.cluster_id.removesuffix(_ENCRYPTED)) != cluster_id:
+        raise IdentityError(
+            f"{directory} belongs to cluster {owner}, and this process was started for cluster {cluster_id}."
+        )
+    return Identity(cluster_id, last.node, last.incarnation + 1, last.accepted_losses, last.keeps_checkpoints)

@@ -1,0 +1,48 @@
+"""Builds the ARNs of tables, indexes and streams. Pure."""
+
+from __future__ import annotations
+
+import re
+
+from trizone.api.table_names import table_name
+from trizone.api.tables.attachments import stream_label
+from trizone.cluster.catalog.topology import Topology
+from trizone.dynamo.errors import validation
+from trizone.dynamo.table import Table
+
+
+class Arns:
+    """Builds one region's ARNs from their parts, so that no alternative spelling bypasses a policy.
+
+    The `topology` has the resources that a request names only indirectly, such as a mapping's stream.
+    """
+
+    def __init__(self, region: str, account_id: str, topology: Topology | None = None) -> None:
+        self.region, self.account_id, self._topology = region, account_id, topology
+        self.records = topology.records if topology else {}
+        self._prefix = f"arn:aws:dynamodb:{region}:{account_id}:table/"
+
+    def table_named(self, name: str) -> Table | None:
+        return self._topology.table_named(table_name(name)) if self._topology else None
+
+    def table(self, name: str) -> str:
+        return self._prefix + table_name(name)
+
+    def index(self, name: str, index: str | None) -> str:
+        return f"{self.table(name)}/index/{index}" if index else self.table(name)
+
+    def stream(self, arn: str) -> str:
+        return f"{self.table(arn)}/stream/{stream_label(arn)}"
+
+
+_ARN = re.compile(
+    r"(arn:aws[a-z-]*:dynamodb:([^:/]+):(\d{12}):table/([a-zA-Z0-9_.-]{3,255}))/stream/(\d{4}-\d\d-\d\dT[\d:.]+)"
+)
+
+
+def parse_stream_arn(arn: str) -> tuple[str, ...]:
+    """Region, account, table name and label. Raises `ValidationException` for an invalid stream ARN."""
+    parts = _ARN.fullmatch(arn)
+    if parts is None:
+        raise validation("Invalid StreamArn")
+    return parts.groups()[1:]

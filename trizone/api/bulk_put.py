@@ -1,0 +1,33 @@
+"""Validates and encodes an item as PutItem would, for imports and copies. Pure."""
+
+from __future__ import annotations
+
+import msgspec
+
+from trizone.dynamo.indexes import check_put_size
+from trizone.dynamo.item import item_size
+from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import canonical_item, dump
+
+
+class BulkWrite(msgspec.Struct):
+    """A put of `item`, canonical JSON, or a delete if that is empty. `size` is in DynamoDB's bytes.
+
+    A partition executes a write with the same `operation_id` once; 0 gets a random id.
+    """
+
+    key: bytes
+    item: bytes
+    size: int
+    operation_id: int = 0
+
+
+def put_of(table: Table, raw: object) -> BulkWrite:
+    """The put of an item in DynamoDB JSON. Raises ApiError as PutItem would."""
+    item = canonical_item(raw)
+    size = item_size(item)
+    validate_item_key(table, item)
+    validate_index_keys(table, item)
+    check_put_size(table, item, size)
+    return BulkWrite(row_key(table.keys, table.attribute_types, item), dump(item), size)

@@ -1,0 +1,99 @@
+"""The bytes of HTTP responses, and of compressed requests. `connection` handles the connections."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from trizone.api.http.content_coding import (
+    COMPRESSED_SIZE_MIN,
+    FIRST_ACCEPT_ENCODING,
+    accepted_coding,
+    compress,
+    compress_in_steps,
+    decompress_in_steps,
+)
+from trizone.api.http.messages import HttpRequest, HttpResponse
+from trizone.cluster.runtime.steps import Steps
+from trizone.dynamo.checksum import crc32
+
+REASONS = {
+    200: b"OK",
+    201: b"Created",
+    202: b"Accepted",
+    204: b"No Content",
+    400: b"Bad Request",
+    404: b"Not Found",
+    409: b"Conflict",
+    413: b"Request Entity Too Large",
+    500: b"Internal Server Error",
+    503: b"Service Unavailable",
+}
+
+_HEAD = (
+    b"HTTP/1.1 %d %b\r\n%bcontent-type: %b\r\nx-amzn-requestid: %b\r\nx-amz-crc32: %d\r\ncontent-length: %d\r\n%b\r\n"
+)
+_HEAD_WITHOUT_TYPE = _HEAD.replace(b"content-type: %b\r\n", b"%b")
+_CODING_LINE = b"content-encoding: %b\r\n"
+_NO_REQUEST_ID = "TRIZONE".ljust(52, "A")
+
+
+def encode(answer: HttpResponse, request: Mapping[bytes, bytes], preamble: bytes, lines: bytes) -> tuple[bytes, bytes]:
+    """Head and body for a request with these headers. As on DynamoDB, the checksum covers the compressed bytes.
+
+    `preamble` and `lines` are the first and the last header lines.
+    """
+    body = answer.body
+    if len(body) >= COMPRESSED_SIZE_MIN:
+        accepted = request.get(FIRST_ACCEPT_ENCODING, request.get(b"accept-encoding", b"identity"))
+        if accepted != b"identity" and not answer.is_compressed and (coding := accepted_coding(accepted)):
+            body = compress(body, coding)
+            lines += _CODING_LINE % coding
+    head = (_HEAD if answer.content_type else _HEAD_WITHOUT_TYPE) % (
+        answer.status,
+        REASONS.get(answer.status, b"Error"),
+        preamble,
+        answer.content_type,
+        answer.request_id.encode(),
+        crc32(body),
+        len(body),
+        lines + answer.lines,
+    )
+    return head, body
+
+
+def compressed(answer: HttpResponse, request: Mapping[bytes, bytes]) -> Steps[HttpResponse]:
+    """Compress a large response in steps ahead of `encode`, if a request with these headers accepts that."""
+    coding = accepted_coding(request.get(FIRST_ACCEPT_ENCODING, request.get(b"accept-encoding", b"identity")))
+    if coding is None:
+        return answer
+    body = yield from compress_in_steps(answer.body, coding)
+    return replace(answer, body=body, lines=answer.lines + _CODING_LINE % coding, is_compressed=True)
+
+
+def inflate_request(request: HttpRequest, size_max: int) -> Steps[HttpResponse | None]:
+    """Decompress the request's body. Returns the error response if it is invalid or too large.
+
+    DynamoDB accepts gzip and deflate. It returns InternalServerError for invalid data and unknown codings (Alternator's
+    server.cc, whose tests are run against DynamoDB).
+    """
+    inflated = yield from decompress_in_steps(request.body, request.headers[b"content-encoding"], size_max)
+    if inflated is None:
+        return refusal(500, "The body is not in its content coding.", "InternalServerError")
+    if len(inflated) > size_max:
+        return too_large()
+    request.sent, request.body = request.body, inflated
+    return None
+
+
+def too_large() -> HttpResponse:
+    """The response to a body above the limit."""
+    return HttpResponse(413, b"", _NO_REQUEST_ID, content_type=b"")
+
+
+def refusal(status: int, message: str, type_: str = "SerializationException") -> HttpResponse:
+    """An error response for input that never reached the gateway."""
+    name = "Message" if type_ == "SerializationException" else "message"
+    body = b'{"__type":"com.amazon.coral.service#%b","%b":"%b"}' % (type_.encode(), name.encode(), message.encode())
+    return HttpResponse(status, body, _NO_REQUEST_ID)

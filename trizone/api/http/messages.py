@@ -1,0 +1,112 @@
+"""HTTP requests and responses as the server and the gateway exchange them."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Mapping
+from typing import TypeAlias
+
+import msgspec
+
+from trizone.api.http.landing_page import is_browser, landing_page
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.reasons import REASON_HEADER
+
+JSON = b"application/x-amz-json-1.0"
+HTML = b"text/html; charset=utf-8"
+TEXT = b"text/plain"
+CLUSTER_HEADER = "x-trizone-cluster"
+STRICT_HEADER = "x-trizone-strict"
+"""In the answer to `GET /` of a router with the setting `strict`, for rules that clients apply."""
+HEALTH_HEADER = "x-trizone-health"
+"""Asks for status 200 from `GET /` even where the router imitates DynamoDB Local."""
+NOT_FOUND_BODY = b"<UnknownOperationException/>\n"
+
+
+class HttpRequest(msgspec.Struct):
+    """An HTTP request with its complete, decompressed body. Header names are in lower case.
+
+    `sent` is the raw body if it differs from `body`. `address` is the client's, or "". `secure` means HTTPS.
+
+    The other fields tell the gateway of overload: the seconds for which the request has `waited`, whether it
+    `is_refused`, and whether its client `has_left`. The gateway sets `request_id`. It `is_answered` while a finished
+    response is held back.
+    """
+
+    method: bytes
+    target: bytes
+    headers: Mapping[bytes, bytes]
+    body: bytes
+    sent: bytes | None = None
+    address: str = ""
+    secure: bool = False
+    waited: float = 0.0
+    is_refused: bool = False
+    has_left: bool = False
+    request_id: str = ""
+    release: Callable[[], None] | None = None
+    is_answered: bool = False
+
+    def leave_intake(self) -> None:
+        """The request no longer waits, so another large body may be read."""
+        if self.release is not None:
+            release, self.release = self.release, None
+            release()
+
+
+def may_be_retry(headers: Mapping[bytes, bytes]) -> bool:
+    """Whether an SDK may have sent this request before. They number their attempts in `amz-sdk-request`."""
+    attempt = headers.get(b"amz-sdk-request")
+    if attempt is None:
+        return b"amz-sdk-invocation-id" in headers
+    return b"attempt=1" not in attempt.replace(b" ", b"").split(b";")
+
+
+class HttpResponse(msgspec.Struct):
+    """An HTTP response. `lines` are further header lines, each with its CRLF. `closes` ends the connection.
+
+    `is_compressed`: the body already has the coding that the client accepts.
+    """
+
+    status: int
+    body: bytes
+    request_id: str
+    content_type: bytes = JSON
+    lines: bytes = b""
+    closes: bool = False
+    is_compressed: bool = False
+
+
+NO_REPLY = HttpResponse(0, b"", "")
+"""Closes the connection in place of a response."""
+
+Respond: TypeAlias = Callable[[HttpResponse], None]
+Handle: TypeAlias = Callable[[HttpRequest, Respond], None]
+
+
+def with_reason(answer: HttpResponse, error: ApiError) -> HttpResponse:
+    """Add the header with the error's reason, if it has one, to the response that reports it."""
+    if error.reason is not None:
+        answer.lines += f"{REASON_HEADER}: {error.reason}\r\n".encode()
+    return answer
+
+
+def cluster_tag(cluster_id: str) -> str:
+    """The value of `CLUSTER_HEADER`, by which a command recognises its cluster before it signs a request."""
+    return hashlib.sha256(cluster_id.encode()).hexdigest()[:16]
+
+
+def plain_response(
+    received: HttpRequest, request_id: str, console_url: str = "", cluster_id: str = "", is_strict: bool = False
+) -> HttpResponse:
+    """Answer a request that is for no API: the health check, an empty body for a CORS preflight, or an error."""
+    if received.method == b"GET" and received.target.partition(b"?")[0] == b"/":
+        if is_browser(received.headers):
+            return HttpResponse(200, landing_page(received.headers, console_url), request_id, HTML)
+        line = f"{CLUSTER_HEADER}: {cluster_tag(cluster_id)}\r\n".encode()
+        if is_strict:
+            line += f"{STRICT_HEADER}: true\r\n".encode()
+        return HttpResponse(200, b"healthy: %b " % received.headers.get(b"host", b"localhost"), request_id, TEXT, line)
+    if received.method == b"OPTIONS" and b"origin" in received.headers:
+        return HttpResponse(200, b"", request_id, TEXT)
+    return HttpResponse(404, b"" if received.method == b"HEAD" else NOT_FOUND_BODY, request_id, TEXT)

@@ -1,0 +1,139 @@
+"""The HTTP/1.1 server: its connections, their timeouts and what they share. The gateway interprets the requests.
+
+Every wait has a timeout. One timer checks all connections once a second, so a request needs no timer of its own.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from email.utils import formatdate
+
+from trizone.api.http.buffers import BodyIntake, UnsentReplies
+from trizone.api.http.connection import HttpConnection
+from trizone.api.http.cross_origin import CrossOrigin
+from trizone.api.http.limits import Limits
+from trizone.api.http.messages import Handle, HttpRequest
+from trizone.cluster.runtime.clock import Clock
+
+HEADERS_MAX = 16 << 10
+BODY_MAX = 16 << 20
+BODIES_MAX = 128 << 20
+"""The limit on the bytes of partly received bodies, over all connections."""
+
+REQUEST_SECONDS = 30
+"""The timeout for receiving a whole request, and for the client to read a response."""
+IDLE_SECONDS = 300
+TICK = 1.0
+STALL_SECONDS = 0.5
+"""A tick that is this late shows a stall of the router, as when it parses one of the largest bodies."""
+WAIT_SECONDS = 20.0
+SMALL_READ_BYTES, LARGE_READ_BYTES = 16 << 10, 256 << 10
+"""How much is read from a socket at once. Only a body that has its room is read in large parts."""
+
+
+class HttpServer:
+    """A router's connections, from all its listeners.
+
+    `handle` gets each request and a response callback, which it must call exactly once, immediately or later.
+    `abandon` gets the unanswered requests of a client that has gone. A large body waits for up to `wait_seconds`.
+    """
+
+    def __init__(
+        self,
+        handle: Handle,
+        clock: Clock,
+        *,
+        headers_max: int = HEADERS_MAX,
+        body_max: int = BODY_MAX,
+        request_seconds: int = REQUEST_SECONDS,
+        idle_seconds: int = IDLE_SECONDS,
+        bodies_max: int = BODIES_MAX,
+        limits: Limits | None = None,
+        cross_origin: CrossOrigin | None = None,
+        wait_seconds: float = WAIT_SECONDS,
+        replies: UnsentReplies | None = None,
+        abandon: Callable[[HttpRequest], None] = lambda _: None,
+    ) -> None:
+        self.handle = handle
+        self.limits = limits or Limits()
+        self.cross_origin = cross_origin or CrossOrigin()
+        self.abandon = abandon
+        self.intake = BodyIntake(bodies_max, wait_seconds)
+        self.replies = replies or UnsentReplies()
+        self.large_buffer = memoryview(bytearray(LARGE_READ_BYTES))
+        self.small_buffer = self.large_buffer[:SMALL_READ_BYTES]
+        self.headers_max = headers_max
+        self.body_max = body_max
+        self.now = 0
+        self._stalled_s = 0.0
+        self.preamble = b""
+        self.clock = clock
+        self._request_seconds = request_seconds
+        self._idle_seconds = idle_seconds
+        self._connections: set[HttpConnection] = set()
+        self._closing = False
+        self._gone = asyncio.Event()
+        self._timer: asyncio.TimerHandle | None = None
+        self.tick()
+
+    def __call__(self) -> HttpConnection:
+        """The asyncio protocol factory for new connections."""
+        if self._timer is None:
+            self._arm()
+        return HttpConnection(self)
+
+    @property
+    def connections(self) -> int:
+        """Open connections."""
+        return len(self._connections)
+
+    def tick(self, stalled_s: float = 0.0) -> None:
+        """Check all connections for timeouts and update the Date header.
+
+        For `stalled_s` since the last tick the router could not read, so that time counts against no sender.
+        """
+        now = self.clock.boottime()
+        self._stalled_s += stalled_s
+        self.now = int(now - self._stalled_s)
+        self.intake.tick(now, has_stalled=stalled_s > 0)
+        self.replies.tick(now)
+        date = formatdate(self.clock.signing_time(), usegmt=True).encode()
+        self.preamble = b"server: Trizone\r\ndate: " + date + b"\r\n"
+        for connection in list(self._connections):
+            connection.look(self.now, self._request_seconds, self._idle_seconds)
+
+    async def close(self, seconds: float) -> None:
+        """Wait up to `seconds` for requests in flight, then close all connections."""
+        self._closing = True
+        for connection in list(self._connections):
+            connection.finish()
+        if self._connections:
+            try:
+                await asyncio.wait_for(self._gone.wait(), seconds)
+            except TimeoutError:
+                for connection in list(self._connections):
+                    connection.abort()
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def opened(self, connection: HttpConnection) -> None:
+        """Register a connection."""
+        self._connections.add(connection)
+        if self._closing:
+            connection.finish()
+
+    def closed(self, connection: HttpConnection) -> None:
+        """Unregister a connection."""
+        self._connections.discard(connection)
+        if self._closing and not self._connections:
+            self._gone.set()
+
+    def _arm(self) -> None:
+        loop = asyncio.get_running_loop()
+        self._timer = loop.call_later(TICK, self._ring, loop.time() + TICK)
+
+    def _ring(self, due: float) -> None:
+        late_s = asyncio.get_running_loop().time() - due
+        self.tick(late_s if late_s >= STALL_SECONDS else 0.0)
+        self._arm()

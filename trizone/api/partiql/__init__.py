@@ -1,0 +1,1 @@
+"""Parses PartiQL statements, and translates them into keys and expressions. Pure."""

@@ -1,0 +1,351 @@
+"""Builds a statement from its syntax tree, bottom-up and without recursion."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, TypeAlias, cast
+
+from lark import Token, Tree
+from lark.exceptions import VisitError
+from lark.visitors import Transformer_NonRecursive
+
+from trizone.api.partiql import statements
+from trizone.api.partiql.conditions import Conditions, checked, unsupported_operator
+from trizone.api.partiql.faults import at
+from trizone.api.partiql.slots import Slots
+from trizone.api.partiql.terms import (
+    Attribute,
+    Collection,
+    FunctionCall,
+    MissingLiteral,
+    Placeholder,
+    Scalar,
+    Sum,
+    Term,
+    Test,
+    Tuple,
+)
+from trizone.api.partiql.updates import Updates
+from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions.parser import MalformedError
+from trizone.dynamo.expressions.paths import check_apart
+from trizone.dynamo.strict import StrictRule
+
+OPERATORS_MAX = 300
+"""As in an expression. It bounds how deep the trees are that evaluators walk."""
+_EMPTY_NAME = "Path component cannot be an empty string"
+
+_Children: TypeAlias = list[Any]
+
+
+def build(syntax: Tree[Token], slots: Slots) -> tuple[statements.Statement, int]:
+    """The statement and its number of parameters; values go to `slots`. Raises ValidationException."""
+    builder = _Builder(slots)
+    try:
+        statement = builder.transform(syntax)
+    except VisitError as error:
+        if isinstance(error.orig_exc, ApiError):
+            raise error.orig_exc from None
+        if isinstance(error.orig_exc, MalformedError):
+            raise validation(str(error.orig_exc)) from None
+        raise
+    return cast(statements.Statement, statement), builder.parameters
+
+
+class _Builder(Transformer_NonRecursive[Token, Any]):
+    """One method per grammar rule, called with the results of its children."""
+
+    def __init__(self, slots: Slots) -> None:
+        super().__init__(visit_tokens=False)
+        self._slots = slots
+        self._conditions = Conditions(slots)
+        self._updates = Updates(slots)
+        self._operators = 0
+        self.parameters = 0
+
+    # --- statements ---
+
+    def start(self, parts: _Children) -> statements.Statement:
+        return cast(statements.Statement, parts[0])
+
+    def select(self, parts: _Children) -> statements.Select:
+        projected, source, alias, where, order, limit = parts
+        _check_alias(alias)
+        if limit is not None:
+            raise validation(f"Unsupported clause: LIMIT at {at(limit.token)}")
+        projection, names, fault = projected or (None, (), "")
+        return statements.Select(_source(source), projection, names, where, order or (), fault)
+
+    def insert(self, parts: _Children) -> statements.Insert:
+        source, item, returning = parts
+        if len(source) > 1:
+            raise validation(
+                f"FROM clause may only contain a single table name in data manipulation statements at {at(source[0])}"
+            )
+        if returning is not None:
+            raise validation("RETURNING is not supported in INSERT")
+        return statements.Insert(_source(source), self._slots.item(item).slot)
+
+    def update(self, parts: _Children) -> statements.Update:
+        source, alias, actions, where, returning = parts
+        return self.update_from([source, alias, where, actions, returning])
+
+    def update_from(self, parts: _Children) -> statements.Update:
+        source, alias, where, actions, returning = parts
+        _check_alias(alias)
+        return statements.Update(_source(source, write=True), actions, where, returning)
+
+    def delete(self, parts: _Children) -> statements.Delete:
+        source, alias, where, returning = parts
+        _check_alias(alias)
+        if returning not in (None, "ALL_OLD"):
+            clause = returning.replace("UPDATED", "MODIFIED").replace("_", " ")
+            raise validation(
+                f"Invalid returning clause: RETURNING {clause} *. "
+                "Only RETURNING ALL OLD * is allowed in DELETE statements."
+            )
+        return statements.Delete(_source(source, write=True), where, returning)
+
+    def exists(self, parts: _Children) -> statements.Exists:
+        if parts[1].projection_fault:
+            raise validation(parts[1].projection_fault)
+        return statements.Exists(parts[1])
+
+    # --- clauses ---
+
+    def everything(self, _: _Children) -> None:
+        return None
+
+    def projection(self, parts: _Children) -> tuple[tree.Projection | None, tuple[str, ...], str]:
+        columns: dict[str, tree.Path] = {}
+        for term in parts:
+            if not isinstance(term, Attribute):
+                return None, (), f"Unexpected path component at {at(term.token)}"
+            if (name := _column(term.path)) in columns:
+                return None, (), f"Duplicate identifiers in select clause: {name}"
+            columns[name] = checked(term.path)
+        return tuple(columns.values()), tuple(columns), ""
+
+    def projected(self, parts: _Children) -> Term:
+        _check_alias(parts[1])
+        return cast(Term, parts[0])
+
+    def source(self, parts: _Children) -> list[Token]:
+        return parts
+
+    def alias(self, _: _Children) -> bool:
+        return True
+
+    def where(self, parts: _Children) -> tree.Condition:
+        return self._conditions.condition(parts[0])
+
+    def order(self, parts: _Children) -> tuple[statements.OrderKey, ...]:
+        return tuple(parts)
+
+    def order_key(self, parts: _Children) -> statements.OrderKey:
+        term, direction = parts
+        if not isinstance(term, Attribute | Scalar):
+            raise validation(f"Unexpected path component at {at(term.token)}")
+        if isinstance(term, Scalar) or len(term.path.steps) > 1:
+            kind = term.content if isinstance(term, Scalar) else "PATH"
+            raise validation(
+                f"Argument to ORDER BY must be of type VariableReference. Type: {kind} at {at(term.token)}"
+            )
+        return statements.OrderKey(str(term.path.steps[0]), direction is not None and direction.lower() == "desc")
+
+    def returning(self, parts: _Children) -> statements.Returning:
+        extent, age = parts
+        prefix = "ALL" if extent.upper() == "ALL" else "UPDATED"
+        return cast(statements.Returning, f"{prefix}_{age.upper()}")
+
+    def changes(self, parts: _Children) -> tree.Update:
+        check_apart([action.path.steps for action in parts])
+        return tuple(parts)
+
+    def assignment(self, parts: _Children) -> tree.Action:
+        if "" in parts[0].path.steps:  # no item may get such a name
+            raise validation(_EMPTY_NAME)
+        return self._updates.assignment(parts[0], parts[2])
+
+    def removal(self, parts: _Children) -> tree.Action:
+        return tree.Remove(checked(parts[0].path))
+
+    # --- conditions ---
+
+    def either(self, parts: _Children) -> Test:
+        return self._logical(tree.Or, parts)
+
+    def both(self, parts: _Children) -> Test:
+        return self._logical(tree.And, parts)
+
+    def negated(self, parts: _Children) -> Test:
+        return self._test(parts[0], tree.Not(self._conditions.condition(parts[0])))
+
+    def compare(self, parts: _Children) -> Test:
+        left, operator, right = parts
+        return self._test(left, self._conditions.compare(str(operator), left, right))
+
+    def between(self, parts: _Children) -> Test:
+        return self._test(parts[0], self._conditions.between(*parts))
+
+    def not_between(self, parts: _Children) -> Test:
+        return self.negated([self.between(parts)])
+
+    def among(self, parts: _Children) -> Test:
+        return self._test(parts[0], self._conditions.is_in(*parts))
+
+    def not_among(self, parts: _Children) -> Test:
+        return self.negated([self.among(parts)])
+
+    def like(self, _: _Children) -> Test:
+        raise unsupported_operator("like")
+
+    def of_type(self, parts: _Children) -> Test:
+        return self._test(parts[0], self._conditions.is_type(parts[0], parts[1]))
+
+    def not_of_type(self, parts: _Children) -> Test:
+        return self.negated([self.of_type(parts)])
+
+    def type(self, parts: _Children) -> str:
+        return " ".join(word.upper() for word in parts)
+
+    def _logical(self, kind: Callable[[tree.Condition, tree.Condition], tree.Condition], parts: _Children) -> Test:
+        left, right = [self._conditions.condition(part) for part in parts]
+        return self._test(parts[0], kind(left, right))
+
+    def _test(self, first: Term, condition: tree.Condition) -> Test:
+        self._count()
+        return Test(condition, first.token)
+
+    def _count(self) -> None:
+        self._operators += 1
+        if self._operators > OPERATORS_MAX:
+            raise validation(f"The expression contains too many operators; operator count: {self._operators}")
+
+    # --- terms ---
+
+    def arithmetic(self, parts: _Children) -> Term:
+        left, operator, right = parts
+        self._count()
+        return Sum(cast(Any, str(operator)), left, right, left.token)
+
+    def product(self, parts: _Children) -> Term:
+        return self.arithmetic([parts[0], "*", parts[1]])
+
+    def signed(self, parts: _Children) -> Term:
+        sign, term = parts
+        if isinstance(term, Scalar) and term.kind == "N":
+            negated = str(term.content)[1:] if str(term.content).startswith("-") else f"-{term.content}"
+            return Scalar("N", negated, sign) if sign == "-" else term
+        if isinstance(term, Sum) and term.unary:  # the error names the innermost sign
+            return term
+        return Sum(cast(Any, str(sign)), term, term, sign, unary=True)
+
+    def string(self, parts: _Children) -> Term:
+        return Scalar("S", _unquoted(parts[0]), parts[0])
+
+    def number(self, parts: _Children) -> Term:
+        return Scalar("N", str(parts[0]), parts[0])
+
+    def truth(self, parts: _Children) -> Term:
+        return Scalar("BOOL", parts[0].lower() == "true", parts[0])
+
+    def null(self, parts: _Children) -> Term:
+        return Scalar("NULL", True, parts[0])
+
+    def missing(self, parts: _Children) -> Term:
+        return MissingLiteral(parts[0])
+
+    def parameter(self, parts: _Children) -> Term:
+        self.parameters += 1
+        return Placeholder(self.parameters - 1, parts[0])
+
+    def ion(self, parts: _Children) -> Term:
+        raise validation(f"Ion Literals are not supported at {at(parts[0])}")
+
+    def sequence(self, parts: _Children) -> Term:
+        return _collection("list", parts)
+
+    def bag(self, parts: _Children) -> Term:
+        return _collection("bag", parts)
+
+    def record(self, parts: _Children) -> Term:
+        token, *pairs = parts
+        return Tuple(tuple([pair for pair in pairs if pair is not None]), token)
+
+    def pair(self, parts: _Children) -> tuple[str, Term]:
+        return _unquoted(parts[0]), parts[1]
+
+    def call(self, parts: _Children) -> Term:
+        token, *arguments = parts
+        self._count()
+        return FunctionCall(token.lower(), tuple([argument for argument in arguments if argument is not None]), token)
+
+    # --- paths ---
+
+    def path(self, parts: _Children) -> Attribute:
+        steps = [part for part in parts if not isinstance(part, Token) or part.type != "OPEN_LIST"]
+        path = tree.Path(tuple([_unquoted(step) if isinstance(step, Token) else step for step in steps]))
+        if "" in path.steps:
+            self._slots.refusals.setdefault(StrictRule.EMPTY_NAME, _EMPTY_NAME)
+        return Attribute(path, parts[0])
+
+    def index(self, parts: _Children) -> int:
+        sign, digits = parts
+        if not digits.isdigit():
+            raise validation(f"Unexpected path component at {at(digits)}")
+        text = f"-{digits}" if sign == "-" else digits
+        if len(digits) > len(str(_INDEX_MAX)) or not 0 <= int(text) <= _INDEX_MAX:
+            raise validation(f"List index is not within the allowable range; index: [{text}] at {at(digits)}")
+        return int(text)
+
+    def key(self, parts: _Children) -> str:
+        return _unquoted(parts[0])
+
+    def no_step(self, parts: _Children) -> str:
+        raise validation(f"Unexpected path component at {at(parts[0])}")
+
+    def name(self, parts: _Children) -> Token:
+        return cast(Token, parts[0])
+
+
+_INDEX_MAX = 2**31 - 1
+
+
+def _collection(kind: Any, parts: _Children) -> Term:
+    opening = [part for part in parts if isinstance(part, Token)]
+    members = tuple([part for part in parts if not isinstance(part, Token)])
+    return Collection(kind, members, opening[0] if opening else members[0].token)
+
+
+def _unquoted(token: Token) -> str:
+    """The text of a string or name, without its quotes; doubled ones inside stand for one."""
+    quote = token[0]
+    if quote in "'\"":
+        return token[1:-1].replace(quote * 2, quote)
+    return str(token)
+
+
+def _column(path: tree.Path) -> str:
+    """The name of a projected path in the response: its last name, with the list indexes that follow it."""
+    name = ""
+    for step in path.steps:
+        name = step if isinstance(step, str) else f"{name}[{step}]"
+    return name
+
+
+def _source(names: Sequence[Token], write: bool = False) -> statements.TableReference:
+    parts = [_unquoted(name) for name in names]
+    if len(parts) > 2:
+        raise validation("A path may contain at most 2 components in the FROM clause")
+    if not all(parts):
+        raise validation(_EMPTY_NAME)
+    if write and len(parts) > 1:
+        raise validation("This operation is not supported on an index")
+    return statements.TableReference(*parts)
+
+
+def _check_alias(alias: bool | None) -> None:
+    if alias:
+        raise validation("Aliasing is not supported")

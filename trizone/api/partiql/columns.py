@@ -1,0 +1,39 @@
+"""Converts projected items to the rows of a SELECT. Each path is a column, named by its last step."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import orjson
+
+from trizone.api.partiql.statements import Select
+from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions.operands import value_at
+from trizone.dynamo.values import Item, dump
+
+
+def has_columns(select: Select) -> bool:
+    """Whether items need conversion to rows. They do not if every path is a top-level attribute."""
+    return any(len(path.steps) > 1 for path in select.projection or ())
+
+
+def node_projection(select: Select) -> tree.Projection | None:
+    """The projection sent to nodes: whole attributes if there are columns, since projection compacts lists."""
+    if select.projection is None:
+        return None
+    names = dict.fromkeys(str(path.steps[0]) for path in select.projection)
+    return tuple([tree.Path((name,)) for name in names])
+
+
+def rows(select: Select, items: Sequence[bytes]) -> bytes:
+    """The rows as JSON, separated by commas; `items` are the nodes', JSON separated by commas."""
+    together = b",".join(items)
+    if not together or not has_columns(select):
+        return together
+    return b",".join([dump(_row(select, item)) for item in orjson.loads(b"[%b]" % together)])
+
+
+def _row(select: Select, item: Item) -> Item:
+    columns = zip(select.names, select.projection or (), strict=True)
+    found = [(name, value_at(item, path.steps)) for name, path in columns]
+    return {name: value for name, value in found if value is not None}

@@ -1,0 +1,82 @@
+"""Splits a WHERE clause into the reads by key that DynamoDB makes of it.
+
+Each value of an IN list on a key, and each side of an OR that names a key, is a read of its own; AND multiplies them.
+DynamoDB scans instead if any read lacks a partition key, has two different conditions on one key, or tests a key in
+another way (measured, November 2026: ExtendDB, split.rs). `planning` needs a scan less often, and merges reads.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import islice, product
+from typing import NamedTuple
+
+from trizone.api.partiql.planning import equated, is_range_of, parts_of
+from trizone.dynamo.expressions import tree
+from trizone.dynamo.table import KeySchema
+from trizone.dynamo.values import AttributeValue
+
+_PRODUCT_MAX = 200
+"""Where the reads of an AND are cut off, to bound the work. DynamoDB refuses far fewer."""
+
+
+class KeyRead(NamedTuple):
+    """The conditions on the partition key and on the sort key, and whether there are others."""
+
+    partition: tree.Condition | None = None
+    sort: tree.Condition | None = None
+    has_filter: bool = False
+
+
+class _NeedsScanError(Exception):
+    """A read cannot be made by key, whatever the rest of the clause says."""
+
+
+def key_reads(where: tree.Condition | None, values: Sequence[AttributeValue], keys: KeySchema) -> list[KeyRead]:
+    """Return the reads, each with a partition key, or none if DynamoDB scans."""
+    try:
+        reads = [] if where is None else _split(where, values, keys)
+    except _NeedsScanError:
+        return []
+    return reads if all(read.partition for read in reads) else []
+
+
+def _split(node: tree.Condition, values: Sequence[AttributeValue], keys: KeySchema) -> list[KeyRead]:
+    """Recurses once per level of brackets, which the parser has limited."""
+    if isinstance(node, tree.And):
+        reads = [KeyRead()]
+        for part in sorted((_split(each, values, keys) for each in parts_of(node, tree.And)), key=len):
+            part.sort(key=lambda read: bool(read.partition))  # so that the cut keeps a read without a partition key
+            reads = [_both(*pair, values) for pair in islice(product(reads, part), _PRODUCT_MAX)]
+        return reads
+    if isinstance(node, tree.Or):
+        reads = [read for each in parts_of(node, tree.Or) for read in _split(each, values, keys)]
+        return reads if any(read.partition or read.sort for read in reads) else [KeyRead(has_filter=True)]
+    if tree.attributes_of(node).isdisjoint(keys.attributes):
+        return [KeyRead(has_filter=True)]
+    if isinstance(node, tree.In):
+        return [_on_key(tree.Compare("=", node.operand, choice), keys) for choice in node.choices]
+    return [_on_key(node, keys)]
+
+
+def _on_key(node: tree.Condition, keys: KeySchema) -> KeyRead:
+    for name in keys.attributes:
+        if (value := equated(node, name)) is not None:
+            equality = tree.Compare("=", tree.Path((name,)), value)
+            return KeyRead(equality) if name in keys.hash else KeyRead(sort=equality)
+    if keys.range and is_range_of(node, keys.range[0]):
+        return KeyRead(sort=node)
+    raise _NeedsScanError
+
+
+def _both(one: KeyRead, other: KeyRead, values: Sequence[AttributeValue]) -> KeyRead:
+    for left, right in ((one.partition, other.partition), (one.sort, other.sort)):
+        if left and right and _filled(left, values) != _filled(right, values):
+            raise _NeedsScanError
+    return KeyRead(one.partition or other.partition, one.sort or other.sort, one.has_filter or other.has_filter)
+
+
+def _filled(condition: tree.Condition, values: Sequence[AttributeValue]) -> list[object]:
+    """The parts of a condition on a key, with values in place of their slots."""
+    parts = (getattr(condition, name) for name in condition.__struct_fields__)
+    return [values[part.slot] if isinstance(part, tree.Value) else part for part in parts]

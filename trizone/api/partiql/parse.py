@@ -1,0 +1,102 @@
+"""Parses PartiQL statements, and caches everything that does not depend on the parameters."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from collections.abc import Set as AbstractSet
+from functools import lru_cache
+from typing import Any
+
+import msgspec
+
+from trizone.api.partiql.build import build
+from trizone.api.partiql.grammar import read
+from trizone.api.partiql.slots import Slots
+from trizone.api.partiql.statements import Statement
+from trizone.api.partiql.values import Template, fill
+from trizone.dynamo.errors import validation
+from trizone.dynamo.expressions import types
+from trizone.dynamo.strict import StrictRule
+from trizone.dynamo.values import AttributeValue, canonical_item
+
+CACHED_STATEMENTS_MAX = 1024
+CACHED_TEXT_SIZE_MAX = 2048
+"""Cache limits: the number of statements and their length. A full cache takes some tens of megabytes."""
+
+
+WORDS_MAX = 4_096
+"""Tokens per statement. Parsing takes about 15 µs per token and blocks the event loop."""
+WORDS_TOGETHER_MAX = 16_384
+"""Tokens in all distinct statements of a request."""
+LONG_STATEMENTS_MAX = 8
+"""The size of the cache of long statements, which saves parsing them for both authorization and planning."""
+
+_WORD = re.compile(r"""'[^']*(?:''[^']*)*'|"[^"]*(?:""[^"]*)*"|\w+|[^\w\s]""")
+
+
+class Parsed(msgspec.Struct, frozen=True, eq=False):
+    """A statement, without the values of its parameters. Compared by identity."""
+
+    statement: Statement
+    parameter_count: int
+    templates: tuple[Template, ...]
+    checks: tuple[types.Check, ...]
+    refusals: dict[StrictRule, str]
+    """DynamoDB's error for each strict rule that the statement breaks."""
+
+    def fill(self, parameters: Sequence[Any] | None) -> list[AttributeValue]:
+        """The canonical values of the slots. `parameters`: the request's, as decoded from JSON.
+
+        Raises ValidationException, or SerializationException for parameters that are no attribute values.
+        """
+        # As an item's attribute, a value that is already canonical is checked in C.
+        given = [canonical_item({"?": parameter})["?"] for parameter in parameters or ()]
+        if len(given) != self.parameter_count:
+            raise validation("Number of parameters in request and statement don't match.")
+        values = [fill(template, given) for template in self.templates]
+        for check in self.checks:
+            fault = check(values)
+            if fault is not None:
+                raise validation(fault)
+        return values
+
+
+def parse(text: str, rules: AbstractSet[StrictRule] = frozenset()) -> Parsed:
+    """The parsed statement. Raises ValidationException with DynamoDB's text, also if it breaks one of `rules`."""
+    parsed = (_cached if len(text) <= CACHED_TEXT_SIZE_MAX else _cached_long)(text)
+    for rule, message in parsed.refusals.items():
+        if rule in rules:
+            raise validation(message)
+    return parsed
+
+
+def check_together(texts: Iterable[str]) -> None:
+    """Raises ValidationException if a request's statements together exceed the token limit."""
+    room = WORDS_TOGETHER_MAX
+    for text in set(texts):
+        room -= _words(text)
+        if room < 0:
+            raise validation(
+                f"The statements of a request have more than {WORDS_TOGETHER_MAX} words and signs together"
+            )
+
+
+def _words(text: str) -> int:
+    """An upper bound on the number of tokens. A quoted string counts as one."""
+    return len(_WORD.findall(text))
+
+
+def _parse(text: str) -> Parsed:
+    if len(text) > WORDS_MAX and _words(text) > WORDS_MAX:
+        raise validation(f"The statement has more than {WORDS_MAX} words and signs")
+    slots = Slots()
+    syntax, reserved_name_error = read(text)
+    if reserved_name_error:
+        slots.refusals[StrictRule.RESERVED_NAME] = reserved_name_error
+    statement, parameter_count = build(syntax, slots)
+    return Parsed(statement, parameter_count, tuple(slots.templates), tuple(slots.checks), slots.refusals)
+
+
+_cached = lru_cache(maxsize=CACHED_STATEMENTS_MAX)(_parse)
+_cached_long = lru_cache(maxsize=LONG_STATEMENTS_MAX)(_parse)

@@ -1,0 +1,63 @@
+"""What DynamoDB refuses in a SELECT that Trizone could run, and the order in which it reads by key.
+
+The sources are the measurements of ExtendDB and Floci, September and November 2026.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from collections.abc import Set as AbstractSet
+from itertools import pairwise
+from typing import TypeAlias
+
+from trizone.api.partiql.key_reads import KeyRead
+from trizone.api.partiql.planning import OVERLAP, ReadPlan, sorted_by_partition_key
+from trizone.api.partiql.schema_checks import check_condition_types
+from trizone.api.partiql.spans import Span
+from trizone.api.partiql.statements import OrderKey, Select
+from trizone.dynamo.errors import validation
+from trizone.dynamo.expressions import tree
+from trizone.dynamo.strict import StrictRule
+from trizone.dynamo.table import KeySchema, Table
+from trizone.dynamo.values import AttributeValue
+
+READS_MAX = 50
+READS_PER_PAGE = 10
+
+Bounds: TypeAlias = Callable[[tree.Condition], Span]
+
+
+def check_reads(
+    reads: Sequence[KeyRead],
+    values: Sequence[AttributeValue],
+    table: Table,
+    bounds: Bounds,
+    rules: AbstractSet[StrictRule],
+) -> None:
+    """Raise ValidationException for the first of `rules` that the reads break, in DynamoDB's order."""
+    conditions = list(map(_key_condition, reads))
+    if StrictRule.KEY_TYPE_IN_LIST in rules:
+        for condition in conditions:
+            check_condition_types(condition, values, table)
+    if StrictRule.OVERLAPPING_READS in rules and len(reads) > 1:
+        spans = sorted((start, end) for start, end in map(bounds, conditions) if start < end)
+        if any(start < end for (_, end), (start, _) in pairwise(spans)):
+            raise validation(OVERLAP)
+    if StrictRule.TOO_MANY_READS in rules and len(reads) > READS_MAX:
+        raise validation("Too many decomposed read operations for a given query.")
+
+
+def plan_in_key_order(
+    select: Select, reads: Sequence[KeyRead], values: Sequence[AttributeValue], keys: KeySchema, bounds: Bounds
+) -> ReadPlan:
+    """Return a plan with one range for each read. They must have passed `check_reads`, or rows may repeat."""
+    reverse = any(key.descending for key in select.order if key.attribute in keys.range)
+    by_partition_key = next((key for key in select.order if key.attribute in keys.hash), OrderKey(keys.hash[0]))
+    ranges = sorted(map(_key_condition, reads), key=bounds, reverse=reverse)
+    where = select.where if any(read.has_filter for read in reads) else None
+    return ReadPlan(sorted_by_partition_key(ranges, values, by_partition_key), where, reverse)
+
+
+def _key_condition(read: KeyRead) -> tree.Condition:
+    assert read.partition is not None
+    return read.partition if read.sort is None else tree.And(read.partition, read.sort)

@@ -1,0 +1,85 @@
+"""Compiles assignments to update actions."""
+
+from __future__ import annotations
+
+from trizone.api.partiql.conditions import check_call, checked, wrong_count
+from trizone.api.partiql.faults import at, malformed
+from trizone.api.partiql.slots import Slots
+from trizone.api.partiql.terms import (
+    Attribute,
+    Collection,
+    FunctionCall,
+    MissingLiteral,
+    Placeholder,
+    Sum,
+    Term,
+    Test,
+)
+from trizone.dynamo.errors import validation
+from trizone.dynamo.expressions import tree, types
+
+_FUNCTIONS = {"list_append": 2, "if_not_exists": 2}
+
+
+class Updates:
+    """Makes actions; values go to `slots`. Methods raise ValidationException or MalformedError."""
+
+    def __init__(self, slots: Slots) -> None:
+        self._slots = slots
+
+    def assignment(self, target: Attribute, term: Term) -> tree.Action:
+        """`SET target = term`."""
+        path = checked(target.path)
+        if isinstance(term, FunctionCall) and term.name in ("set_add", "set_delete"):
+            return self._set_function(path, term)
+        return tree.Set(path, self._operand(term))
+
+    def _set_function(self, path: tree.Path, call: FunctionCall) -> tree.Action:
+        name = call.name.upper()
+        if len(call.arguments) != 2:
+            raise validation(f"{name} must have exactly two arguments at {at(call.token)}")
+        first, second = call.arguments
+        if not isinstance(first, Attribute) or first.path != path:
+            raise validation(f"The first argument to {name} must equal the assignment value at {at(call.token)}")
+        bag = isinstance(second, Collection) and second.kind == "bag"
+        not_a_set = f"The second argument to {name} must be a value with type SET at {at(first.token)}"
+        if not bag and not isinstance(second, Placeholder):
+            raise validation(not_a_set)
+        value = self._slots.value(second)
+        self._slots.checks.append(lambda values: None if types.type_of(values[value.slot]) in types.SETS else not_a_set)
+        return tree.Add(path, value) if name == "SET_ADD" else tree.DeleteFrom(path, value)
+
+    def _operand(self, term: Term) -> tree.Operand:
+        """Recurses once per level. The parser has already limited operators and brackets."""
+        match term:
+            case Attribute(path, _):
+                return checked(path)
+            case Sum(unary=True):
+                raise wrong_count(term.operator, 1)
+            case Sum("+" | "-" as operator, left_term, right_term, _):
+                left, right = self._operand(left_term), self._operand(right_term)
+                self._require(left, types.NUMBER, operator)
+                self._require(right, types.NUMBER, operator)
+                return tree.Arithmetic(operator, left, right)
+            case Sum():
+                raise validation(f"Unsupported operator in Update Expression. Operator: {term.operator}")
+            case FunctionCall():
+                return self._call(term)
+            case Test() | MissingLiteral():
+                raise malformed("Unexpected term")
+        return self._slots.value(term)
+
+    def _call(self, call: FunctionCall) -> tree.Operand:
+        check_call(call, _FUNCTIONS)
+        first, second = self._operand(call.arguments[0]), self._operand(call.arguments[1])
+        if call.name == "if_not_exists":
+            if not isinstance(first, tree.Path):
+                raise validation("Operator or function requires a document path; operator or function: if_not_exists")
+            return tree.IfNotExists(first, second)
+        self._require(first, types.LIST, call.name)
+        self._require(second, types.LIST, call.name)
+        return tree.ListAppend(first, second)
+
+    def _require(self, operand: tree.Operand, allowed: frozenset[str], function: str) -> None:
+        if isinstance(operand, tree.Value):
+            self._slots.checks.append(types.operand_type(operand.slot, allowed, function))

@@ -1,0 +1,65 @@
+"""Constraint errors of TransactWriteItems and TransactGetItems that the service model does not describe."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from trizone.api.shapes.errors import constraints_failed, failed, path_of
+from trizone.api.shapes.item_errors import TABLE_NAME_OR_ARN, name_constraints, without_value
+from trizone.dynamo.errors import ApiError
+
+ACTION_KINDS = {"TransactWriteItems": ("Put", "Update", "Delete", "ConditionCheck"), "TransactGetItems": ("Get",)}
+
+_NO_ACTION = "TransactWriteRequest should contain Delete or Put or Update or ConditionCheck"
+_CHECKED_FIRST = tuple(
+    f"' at '{member}' failed to satisfy constraint: Member must have length"
+    for member in ("clientRequestToken", "transactItems")
+)
+
+
+def check_transaction(operation: str, body: dict[str, Any], errors: list[str]) -> None:
+    """Raises ValidationException if the request fails a constraint; `errors` are the model's failed constraints."""
+    if not errors and _names_are_valid(body["TransactItems"]):
+        return
+    for text in _CHECKED_FIRST:
+        for error in errors:
+            if text in error:
+                raise constraints_failed([without_value(error)])
+    own = [
+        _name_error(number, kind, name, constraint)
+        for number, kind, name in table_names(operation, body)
+        for constraint in name_constraints(name)
+    ]
+    if operation == "TransactWriteItems":
+        actions = body.get("TransactItems", ())
+        if any(action is not None and action.keys().isdisjoint(ACTION_KINDS[operation]) for action in actions):
+            own.append(failed("", "transactItems", _NO_ACTION))
+    if own or errors:
+        raise constraints_failed(list(dict.fromkeys(own + errors)))
+
+
+def _names_are_valid(actions: list[dict[str, Any]]) -> bool:
+    """A quick check of actions that satisfy the model's constraints."""
+    for action in actions:
+        for parameters in action.values():
+            if not TABLE_NAME_OR_ARN.fullmatch(parameters["TableName"]):
+                return False
+    return all(actions)
+
+
+def table_names(operation: str, body: dict[str, Any]) -> Iterator[tuple[int, str, str]]:
+    """For each action that names a table: its position counted from 1, its kind, and the name or ARN."""
+    for number, action in enumerate(body.get("TransactItems", ()), 1):
+        for kind in ACTION_KINDS[operation]:
+            if action is not None and kind in action and "TableName" in action[kind]:
+                yield number, kind, action[kind]["TableName"]
+
+
+def wrong_region(number: int, kind: str, arn: str) -> ApiError:
+    """The error for an action that names a table of another region."""
+    return constraints_failed([_name_error(number, kind, arn, "Invalid AWS region")])
+
+
+def _name_error(number: int, kind: str, name: str, constraint: str) -> str:
+    return failed(name, path_of(f"transactItems.{number}.member", kind) + ".tableName", constraint)

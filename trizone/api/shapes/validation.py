@@ -1,0 +1,445 @@
+"""The shapes of requests, compiled into closures that check one request in a few microseconds.
+
+A request is checked in two passes, as DynamoDB does it. The first looks at types: the first wrong one ends the request
+with `SerializationException`. The second looks at constraints and gathers up to ten of them into one
+`ValidationException`. Both run as one walk here: `check` raises for a wrong type and returns whether all constraints
+hold; only if not, `gather` walks again for the texts.
+
+Attribute values are not entered: `dynamo.values` checks them while it makes them canonical. Here they are only objects.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from trizone.api.shapes import rules
+from trizone.api.shapes.batch_errors import BATCH_OPERATIONS, check_batch
+from trizone.api.shapes.errors import (
+    ERRORS_MAX,
+    check_table_name,
+    constraints_failed,
+    failed,
+    path_of,
+    wrong_collection,
+    wrong_member,
+    wrong_scalar,
+)
+from trizone.api.shapes.item_errors import ITEM_OPERATIONS, TABLE_NAME_OR_ARN, item_request_error
+from trizone.api.shapes.transaction_errors import ACTION_KINDS, check_transaction
+from trizone.cluster.runtime.imports import LazyMapping
+
+MODEL_PACKAGE = "com.amazonaws.dynamodb.v20120810"
+INTEGER_BITS = {"integer": 31, "long": 63}
+
+Check = Callable[[Any], bool]
+"""Raises SerializationException for a wrong type; says whether the constraints hold."""
+
+Gather = Callable[[Any, str, list[str]], None]
+"""Appends the texts of failed constraints of a value at a path."""
+
+
+@dataclass(frozen=True, slots=True)
+class Shape:
+    """A compiled shape: `type` is the model's, `java` the class that DynamoDB's texts name."""
+
+    name: str
+    type: str
+    java: str
+    check: Check
+    gather: Gather
+    render: Callable[[Any], str]
+
+
+class OperationShape:
+    """The input of one operation."""
+
+    def __init__(self, operation: str, shape: Shape | None, names_table: bool, model: dict[str, Any]) -> None:
+        self._model = model
+        self.operation = operation
+        self._shape = shape
+        self._names_table = names_table
+
+    def has_more_members(self, body: dict[str, Any], limit: int) -> bool:
+        """Whether the lists and maps of an unchecked request, outside items and attribute values, exceed `limit`."""
+        waiting: list[tuple[str, Any]] = [(self._shape.name, body)] if self._shape else []
+        while waiting:
+            name, value = waiting.pop()
+            entry = self._model[name]
+            if name in ("AttributeValue", "PutItemInputAttributeMap") or not isinstance(value, dict | list):
+                continue
+            if entry["type"] == "structure" and isinstance(value, dict):
+                waiting += [(entry["members"][each], value[each]) for each in entry["members"] if each in value]
+            elif inner := entry.get("member", entry.get("value")):
+                if (limit := limit - len(value)) < 0:
+                    return True
+                waiting += [(inner, each) for each in (value.values() if isinstance(value, dict) else value)]
+        return False
+
+    def validate(self, body: dict[str, Any]) -> None:
+        """Check a request and drop null and unknown members, which DynamoDB ignores. Raises ApiError."""
+        if self._shape is None:
+            return
+        holds = self._shape.check(body)
+        if self.operation in ITEM_OPERATIONS:
+            if not holds or not TABLE_NAME_OR_ARN.fullmatch(body.get("TableName", "")):
+                raise item_request_error(self.operation, body, _gathered(self._shape, body))
+            return
+        if self._names_table and ("TableName" in body or self.operation not in rules.OPTIONAL_TABLE):
+            check_table_name(self.operation, body.get("TableName"))
+        elif self.operation in BATCH_OPERATIONS:
+            check_batch(self.operation, body.get("RequestItems"))
+        elif self.operation in ACTION_KINDS:
+            check_transaction(self.operation, body, [] if holds else _gathered(self._shape, body))
+        if not holds:
+            raise constraints_failed(_gathered(self._shape, body))
+
+
+def _gathered(shape: Shape, body: dict[str, Any]) -> list[str]:
+    errors: list[str] = []
+    shape.gather(body, "", errors)
+    return errors
+
+
+def compile_service(service: dict[str, Any], prefix: str = "") -> Mapping[str, OperationShape]:
+    """The operations of one service of `model.json`, by name. `prefix` starts their names inside the router."""
+    compiler = _Compiler(service["shapes"], frozenset(service["operations"].values()))
+
+    def compile_operation(operation: str) -> OperationShape:
+        name = service["operations"][operation]
+        members = service["shapes"][name]["members"] if name else {}
+        # GetShardIterator and similar operations name streams; global table operations name other resources.
+        names_table = members.get("TableName") == "TableArn"
+        shape = compiler.shape(name) if name else None
+        return OperationShape(prefix + operation, shape, names_table, service["shapes"])
+
+    return LazyMapping(service["operations"], compile_operation)
+
+
+# --- compilation ---
+
+
+class _Compiler:
+    """Makes `Shape`s from the model's entries; `AttributeValue`, the only recursive shape, is not entered. `inputs` are
+    the names of whole requests' shapes."""
+
+    def __init__(self, model: dict[str, Any], inputs: frozenset[str]) -> None:
+        self._model = model
+        self.inputs = inputs
+        self._shapes: dict[str, Shape] = {}
+
+    def shape(self, name: str) -> Shape:
+        if name not in self._shapes:
+            entry = self._model[name]
+            self._shapes[name] = _COMPILE[entry["type"]](self, name, entry)
+        return self._shapes[name]
+
+    def member(self, structure: str, member: str, name: str) -> Shape:
+        """A structure's member, with the bounds that only hold there."""
+        bounds = rules.MEMBER_BOUNDS.get((structure, member))
+        if bounds is None:
+            return self.shape(name)
+        entry = {**self._model[name], **bounds, "hides_value": (structure, member) in rules.VALUE_NOT_SHOWN}
+        return _COMPILE[entry["type"]](self, name, entry)
+
+
+def _compile_string(_compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
+    unchecked = name in rules.UNCHECKED
+    of_text = [_pattern_tests(entry), _length_tests(entry)]
+    if name in rules.LENGTH_FIRST:
+        of_text.reverse()
+    tests = [] if unchecked else [*_enum_tests(name, entry), *of_text[0], *of_text[1]]
+
+    def check(value: Any) -> bool:
+        if type(value) is not str:
+            raise wrong_scalar(value, "String")
+        return not tests or _passes(tests, value)
+
+    return Shape(name, "string", "class java.lang.String", check, _gatherer(tests, str), str)
+
+
+def _compile_number(_compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
+    java = entry["type"].capitalize()
+    tests = _value_tests(entry)
+    bits = INTEGER_BITS[entry["type"]]
+
+    def check(value: Any) -> bool:
+        if type(value) is not int or not -(1 << bits) <= value < 1 << bits:
+            raise wrong_scalar(value, java)
+        return _passes(tests, value)
+
+    def gather_without_value(value: Any, path: str, errors: list[str]) -> None:
+        failing = (constraint for test, constraint in tests if not test(value))
+        errors.extend(f"Value at '{path}' failed to satisfy constraint: {each}" for each in failing)
+
+    gather = gather_without_value if entry.get("hides_value") else _gatherer(tests, str)
+    return Shape(name, entry["type"], f"class java.lang.{java}", check, gather, str)
+
+
+def _compile_double(_compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
+    tests = _value_tests(entry)
+
+    def check(value: Any) -> bool:
+        if type(value) is not float and type(value) is not int:
+            raise wrong_scalar(value, "Double")
+        return _passes(tests, value)
+
+    return Shape(name, entry["type"], "class java.lang.Double", check, _gatherer(tests, str), str)
+
+
+def _compile_boolean(_compiler: _Compiler, name: str, _entry: dict[str, Any]) -> Shape:
+    def check(value: Any) -> bool:
+        if type(value) is not bool:
+            raise wrong_scalar(value, "Boolean")
+        return True
+
+    return Shape(name, "boolean", "class java.lang.Boolean", check, _nothing, lambda value: str(value).lower())
+
+
+def _compile_blob(_compiler: _Compiler, name: str, _entry: dict[str, Any]) -> Shape:
+    def check(value: Any) -> bool:
+        if type(value) is not str:
+            raise wrong_scalar(value, "String")
+        return True
+
+    return Shape(name, "blob", "class java.nio.ByteBuffer", check, _nothing, str)
+
+
+def _compile_list(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
+    member = compiler.shape(entry["member"])
+
+    def render(value: Any) -> str:
+        return "[" + ", ".join(_render(member, element) for element in value) + "]"
+
+    return _collection(name, entry, member, f"java.util.List<{member.java.removeprefix('class ')}>", render)
+
+
+def _compile_map(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
+    member = compiler.shape(entry["value"])
+    java = f"java.util.Map<java.lang.String, {member.java.removeprefix('class ')}>"
+
+    def render(value: Any) -> str:
+        return "{" + ", ".join(f"{key}={_render(member, element)}" for key, element in value.items()) + "}"
+
+    if entry["value"] == "AttributeValue":
+        return Shape(name, "map", java, _attribute_map_check(member, java), _nothing, render)
+    return _collection(name, entry, member, java, render)
+
+
+def _collection(name: str, entry: dict[str, Any], member: Shape, java: str, render: Callable[[Any], str]) -> Shape:
+    """Return the shape of a list or map whose elements have the shape `member`."""
+    is_list = entry["type"] == "list"
+    own_type: type[Any] = list if is_list else dict
+    member_check = member.check
+    collections = member.type in ("structure", "list", "map")
+    wanted = list if member.type == "list" else dict
+    tests = _length_tests(entry)
+    own = _gatherer(tests, render)
+
+    def check(value: Any) -> bool:
+        if type(value) is not own_type:
+            raise wrong_collection(value, java)
+        holds = _passes(tests, value)
+        for element in value if is_list else value.values():
+            if element is None:
+                holds = False
+            elif collections and type(element) is not wanted:
+                raise wrong_member(element, member.type, member.java)
+            elif not member_check(element):
+                holds = False
+        return holds
+
+    def gather(value: Any, path: str, errors: list[str]) -> None:
+        own(value, path, errors)
+        for key, element in enumerate(value, 1) if is_list else value.items():
+            if len(errors) >= ERRORS_MAX:
+                return
+            if element is None:
+                errors.append(failed(None, f"{path}.{key}.member", "Member must not be null"))
+            else:
+                member.gather(element, f"{path}.{key}.member", errors)
+
+    return Shape(name, entry["type"], java, check, gather, render)
+
+
+def _attribute_map_check(member: Shape, java: str) -> Check:
+    """Return the check of a map of attribute values. It is a hot path, so it only checks that they are objects."""
+
+    def check(value: Any) -> bool:
+        if type(value) is not dict:
+            raise wrong_collection(value, java)
+        for attribute, element in value.items():
+            if type(element) is not dict:
+                if element is not None:
+                    raise wrong_member(element, member.type, member.java)
+                value[attribute] = {}  # value validation then reports DynamoDB's error for an empty value
+        return True
+
+    return check
+
+
+def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
+    java = f"class {MODEL_PACKAGE}.{name}"
+    if name == "AttributeValue":
+        return Shape(name, "structure", java, _check_attribute_value, _nothing, _render_attribute_value)
+    shapes = {member: compiler.member(name, member, shape) for member, shape in entry["members"].items()}
+    checks = {member: shape.check for member, shape in shapes.items()}
+    integers = {member: shape.type for member, shape in shapes.items() if shape.type in INTEGER_BITS}
+    # A request's missing TableName has texts of its own, see check_table_name.
+    names_table = name in compiler.inputs and entry["members"].get("TableName") == "TableArn"
+    own_text = {"TableName"} if names_table else rules.OWN_TEXT.get(name, frozenset())
+    required = [*entry.get("required", ()), *rules.REQUIRED.get(name, ())]
+    required = [member for member in required if member not in own_text]
+    first = rules.MEMBER_ORDER.get(name, ())
+    order = [(member, shapes[member]) for member in (*first, *(other for other in shapes if other not in first))]
+
+    def check(value: Any) -> bool:
+        if type(value) is not dict:
+            raise wrong_collection(value, java)
+        holds = True
+        ignored: list[str] | None = None
+        for member, content in value.items():
+            if content is None or (member_check := checks.get(member)) is None:
+                ignored = ignored or []
+                ignored.append(member)
+                continue
+            if member in integers and type(content) in (int, float):
+                value[member] = content = _narrowed(content, integers[member])
+            if not member_check(content):
+                holds = False
+        if ignored is not None:
+            for member in ignored:
+                del value[member]
+        for member in required:
+            if member not in value:
+                return False
+        return holds
+
+    def gather(value: Any, path: str, errors: list[str]) -> None:
+        for member, shape in order:
+            if len(errors) >= ERRORS_MAX:
+                return
+            content = value.get(member)
+            if content is not None:
+                shape.gather(content, path_of(path, member), errors)
+            elif member in required:
+                errors.append(failed(None, path_of(path, member), "Member must not be null"))
+
+    def render(value: Any) -> str:
+        present = ((member, shape) for member, shape in shapes.items() if value.get(member) is not None)
+        return (
+            f"{name}("
+            + ", ".join(f"{path_of('', member)}={shape.render(value[member])}" for member, shape in present)
+            + ")"
+        )
+
+    return Shape(name, "structure", java, check, gather, render)
+
+
+_COMPILE: dict[str, Callable[[_Compiler, str, dict[str, Any]], Shape]] = {
+    "string": _compile_string,
+    "integer": _compile_number,
+    "long": _compile_number,
+    "double": _compile_double,
+    "timestamp": _compile_double,
+    "boolean": _compile_boolean,
+    "blob": _compile_blob,
+    "list": _compile_list,
+    "map": _compile_map,
+    "structure": _compile_structure,
+}
+
+
+def _check_attribute_value(value: Any) -> bool:
+    if type(value) is not dict:
+        raise wrong_collection(value, f"class {MODEL_PACKAGE}.AttributeValue")
+    return True
+
+
+def _render_attribute_value(value: Any) -> str:
+    """The value for an error message, without the contents of lists and maps."""
+    shown = (
+        (type_.lower(), "..." if isinstance(content, dict | list) else content) for type_, content in value.items()
+    )
+    return "AttributeValue(" + ", ".join(f"{type_}={content}" for type_, content in shown) + ")"
+
+
+def _render(shape: Shape, value: Any) -> str:
+    return "null" if value is None else shape.render(value)
+
+
+def _narrowed(value: float, type_: str) -> int | float:
+    """Convert a number for a member of type "integer" or "long", as DynamoDB does.
+
+    It drops the fraction, and cuts an integer to the nearest one of 32 bits (recorded for Scan's Limit, October 2026).
+    """
+    if type_ == "integer":
+        return max(-(1 << 31), min(int(value), (1 << 31) - 1))
+    return int(value) if abs(value) < 2.0**63 else value
+
+
+# --- constraints ---
+
+Test = tuple[Callable[[Any], bool], str]
+"""A predicate, and its text."""
+
+
+def _passes(tests: list[Test], value: Any) -> bool:
+    for test, _ in tests:  # noqa: SIM110  a generator would take twice the time
+        if not test(value):
+            return False
+    return True
+
+
+def _nothing(_value: Any, _path: str, _errors: list[str]) -> None:
+    """Gathers nothing: the shape has no constraints."""
+
+
+def _gatherer(tests: list[Test], render: Callable[[Any], str]) -> Gather:
+    if not tests:
+        return _nothing
+
+    def gather(value: Any, path: str, errors: list[str]) -> None:
+        errors.extend(failed(render(value), path, constraint) for test, constraint in tests if not test(value))
+
+    return gather
+
+
+def _enum_tests(name: str, entry: dict[str, Any]) -> list[Test]:
+    if "enum" not in entry:
+        return []
+    listed = rules.ENUM_ORDER.get(name, tuple(entry["enum"]))
+    return [(frozenset(entry["enum"]).__contains__, f"{rules.ENUM_CONSTRAINT}: [{', '.join(listed)}]")]
+
+
+def _pattern_tests(entry: dict[str, Any]) -> list[Test]:
+    if "pattern" not in entry:
+        return []
+    java = entry["pattern"]
+    pattern = re.compile(rules.PATTERNS.get(java, java))
+    return [
+        (lambda value: pattern.fullmatch(value) is not None, f"Member must satisfy regular expression pattern: {java}")
+    ]
+
+
+def _length_tests(entry: dict[str, Any]) -> list[Test]:
+    tests: list[Test] = []
+    if low := entry.get("min"):
+        tests.append((lambda value: len(value) >= low, f"Member must have length greater than or equal to {low}"))
+    if "max" in entry:
+        high = entry["max"]
+        tests.append((lambda value: len(value) <= high, f"Member must have length less than or equal to {high}"))
+    return tests
+
+
+def _value_tests(entry: dict[str, Any]) -> list[Test]:
+    tests: list[Test] = []
+    if "min" in entry:
+        low = entry["min"]
+        tests.append((lambda value: value >= low, f"Member must have value greater than or equal to {low}"))
+    if "max" in entry:
+        high = entry["max"]
+        tests.append((lambda value: value <= high, f"Member must have value less than or equal to {high}"))
+    return tests

@@ -1,0 +1,187 @@
+"""The provider of AWS::Lambda::EventSourceMapping. Pure."""
+
+# ruff: noqa: ARG002 - the providers share one interface
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Iterator
+from functools import partial
+from typing import Final
+
+from trizone.api import mapping_options as options
+from trizone.api.arns import Arns
+from trizone.api.stacks.model import Definition, PropertyError, Stack, StackResource
+from trizone.api.stacks.properties import MAPPING_PROPERTIES, conform
+from trizone.api.stacks.provider import Provider, Site, Step
+from trizone.api.stacks.stages import Stage
+from trizone.api.stacks.table_definition import tags_by_key
+from trizone.api.stacks.table_requests import Requests
+from trizone.cluster.catalog.mappings import MAPPINGS
+from trizone.dynamo.strict import StrictRule
+from trizone.formats.templates.kinds import MAPPING
+
+_DEFAULTS: Final = {
+    "FunctionName": "",
+    "StartingPosition": "LATEST",
+    "Enabled": True,
+    "BatchSize": 100,
+    "BisectBatchOnFunctionError": False,
+    "MaximumBatchingWindowInSeconds": 0,
+    "ParallelizationFactor": 1,
+    "MaximumRetryAttempts": -1,
+    "MaximumRecordAgeInSeconds": -1,
+    "TumblingWindowInSeconds": 0,
+    "FilterCriteria": {},
+    "FunctionResponseTypes": [],
+    "DestinationConfig": {},
+}
+"""What an update sends for an option that the template no longer has."""
+_SKIPPING: Final = (
+    *("FunctionName", "FilterCriteria", "MaximumRetryAttempts", "MaximumRecordAgeInSeconds", "FunctionResponseTypes"),
+)
+"""The options under which a record may be passed over that the function would have got before."""
+
+
+class MappingProvider(Provider):
+    """Its UUID is recorded before its creation. It is made and changed late, because no delivery can be taken back."""
+
+    def define(self, properties: object, site: Site) -> Definition:
+        definition: Definition = conform(MAPPING_PROPERTIES, properties)
+        definition.pop("MetricsConfig", None)  # Trizone's metrics are always on
+        return definition | {"Tags": {**site.tags, **tags_by_key(definition.get("Tags", []))}}
+
+    def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
+        return new_id, new_id
+
+    def exists(self, resource: StackResource, site: Site) -> bool:
+        return MAPPINGS.get(site.topology.records, resource.fixed_id) is not None
+
+    def replaces(self, old: StackResource, new: Definition) -> bool:
+        if old.definition["EventSourceArn"] != new["EventSourceArn"]:
+            return True
+        if old.definition["StartingPosition"] == new["StartingPosition"]:
+            return False
+        # A new mapping at LATEST would differ from the old one only by lacking its waiting records.
+        return bool(new["StartingPosition"] != "LATEST" or old.definition["FunctionName"] != new["FunctionName"])
+
+    def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:
+        return _arn(resource, site) if name == "EventSourceMappingArn" else super().attribute(resource, name, site)
+
+    def check(self, resource: StackResource, site: Site) -> list[str]:
+        site.dry_run("lambda:CreateEventSourceMapping", resource.definition, None)
+        return []
+
+    def irreversible(self, resource: StackResource, stage: Stage, site: Site) -> Iterable[str]:
+        changed = _changed_options(resource, site) if stage is Stage.MAPPINGS else {}
+        if names := [name for name in _SKIPPING if name in changed]:
+            yield f"Waiting records are handled with the new {' and '.join(names)}, and do not come again."
+
+    def observe(self, resource: StackResource, site: Site) -> Definition | None:
+        if (live := MAPPINGS.get(site.topology.records, resource.fixed_id)) is None:
+            return None
+        shown = live_options(resource, site)
+        known = {key for each in (resource.definition, *resource.earlier) for key in each["Tags"]}
+        tags = {key: value for key, value in live.tags if key in known}
+        return resource.definition | {name: shown[name] for name in _touched(resource)} | {"Tags": tags}
+
+    def steps(self, resource: StackResource, stage: Stage) -> Iterable[Step]:
+        step = {Stage.SETTINGS: _tagging, Stage.MAPPINGS: self.apply}.get(stage)
+        return (partial(step, resource),) if step else ()
+
+    def apply(self, resource: StackResource, site: Site) -> Requests:
+        if not self.exists(resource, site):
+            yield "lambda:CreateEventSourceMapping", resource.definition
+        elif changed := _changed_options(resource, site):
+            yield "lambda:UpdateEventSourceMapping", {"UUID": resource.fixed_id, **changed}
+
+    def delete(self, resource: StackResource, site: Site) -> Requests:
+        if self.exists(resource, site):
+            yield "lambda:DeleteEventSourceMapping", {"UUID": resource.fixed_id}
+
+
+def live_options(resource: StackResource, site: Site) -> Definition:
+    """Return the options that the mapping has now, whoever has set them. A missing mapping has none."""
+    if (live := MAPPINGS.get(site.topology.records, resource.fixed_id)) is None:
+        return {}
+    shown = options.shown(live, _arns(site), "") | {"Enabled": live.enabled, "FunctionName": live.function_arn}
+    return {name: shown.get(name, {}) for name in _DEFAULTS}
+
+
+def is_duplicate(mapping: StackResource, new: Definition, site: Site) -> bool:
+    """Return whether the mapping exists, and has the stream and the function of the new definition."""
+    live = MAPPINGS.get(site.topology.records, mapping.fixed_id)
+    if live is None or live.stream_arn != new["EventSourceArn"]:
+        return False
+    return live.function_arn == options.function_arn(new["FunctionName"], _arns(site))
+
+
+def check_starting_position(old: StackResource, new: Definition, site: Site) -> None:
+    """Raise PropertyError if a strict rule refuses the change. AWS would make a duplicate before it deletes `old`."""
+    is_moved = old.definition["StartingPosition"] != new["StartingPosition"]
+    if is_moved and StrictRule.STARTING_POSITION_CHANGE in site.strict_rules and is_duplicate(old, new, site):
+        raise PropertyError(
+            "A mapping of this stream and function already exists, and its StartingPosition cannot change. To "
+            "start over without its waiting records, remove it in one update, and add it in the next.",
+            "StartingPosition",
+        )
+
+
+def rewound_mapping(stack: Stack, new: StackResource, site: Site) -> StackResource | None:
+    """Return the mapping that must be deleted before `new` can read the same stream from its start, or None."""
+    if new.type != MAPPING or new.is_created or new.definition["StartingPosition"] != "TRIM_HORIZON":
+        return None
+    for old in (*stack.resources.values(), *stack.replaced):
+        is_predecessor = old.logical_id == new.logical_id and old.fixed_id != new.fixed_id
+        if is_predecessor and is_duplicate(old, new.definition, site):
+            return old
+    return None
+
+
+def duplicates(resources: Iterable[StackResource], rewound: Container[str], site: Site) -> Iterator[tuple[str, str]]:
+    """Yield the logical id of each unsettled mapping whose stream and function would have another one, and that one.
+
+    The other one is named by its logical id if it is unsettled too, and otherwise by its UUID. The mappings whose UUIDs
+    are in `rewound` do not count.
+    """
+    live = MAPPINGS.all(site.topology.records)
+    pairs = {uuid: (each.stream_arn, each.function_arn) for uuid, each in live.items() if uuid not in rewound}
+    changing = [each for each in resources if not each.is_settled]
+    for each in changing:
+        function = options.function_arn(each.definition["FunctionName"], _arns(site))
+        pairs[each.fixed_id] = (each.definition["EventSourceArn"], function)
+    first: dict[tuple[str, str], str] = {}
+    for uuid in sorted(pairs, key={each.fixed_id for each in changing}.__contains__):
+        first.setdefault(pairs[uuid], uuid)
+    for each in changing:
+        if (other := first[pairs[each.fixed_id]]) != each.fixed_id:
+            yield each.logical_id, next((twin.logical_id for twin in changing if twin.fixed_id == other), other)
+
+
+def _touched(resource: StackResource) -> list[str]:
+    wanted = resource.definition
+    return [name for name in _DEFAULTS if any(each.get(name) != wanted.get(name) for each in resource.earlier)]
+
+
+def _changed_options(resource: StackResource, site: Site) -> Definition:
+    """Return the options that the template changes, and that the existing mapping does not have yet."""
+    if (live := MAPPINGS.get(site.topology.records, resource.fixed_id)) is None:
+        return {}
+    wanted = {name: resource.definition.get(name, _DEFAULTS[name]) for name in _touched(resource)}
+    return wanted if options.with_options(live, wanted, _arns(site)) != live else {}
+
+
+def _tagging(resource: StackResource, site: Site) -> Requests:
+    if MAPPINGS.get(site.topology.records, resource.fixed_id) is None:
+        return
+    wanted = resource.definition["Tags"]
+    if dropped := {key for each in resource.earlier for key in each["Tags"]} - wanted.keys():
+        yield "lambda:UntagResource", {"Resource": _arn(resource, site), "TagKeys": sorted(dropped)}
+    if wanted and resource.touches(lambda each: each["Tags"]):
+        yield "lambda:TagResource", {"Resource": _arn(resource, site), "Tags": wanted}
+
+
+def _arns(site: Site) -> Arns:
+    return Arns(site.region, site.account_id)
+
+
+def _arn(resource: StackResource, site: Site) -> str:
+    return f"arn:aws:lambda:{site.region}:{site.account_id}:event-source-mapping:{resource.fixed_id}"

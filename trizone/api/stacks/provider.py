@@ -1,0 +1,159 @@
+"""What the engine needs to know of a type of resource. Providers are pure: they only name requests."""
+
+# ruff: noqa: ARG002 - the providers share one interface
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, NamedTuple, TypeAlias
+
+from trizone.api.stacks.model import Definition, PropertyError, Stack, StackResource
+from trizone.api.stacks.stages import Stage
+from trizone.api.stacks.table_requests import ApiCall
+from trizone.api.tables.table_description import table_arn
+from trizone.cluster.catalog.topology import Topology
+from trizone.dynamo.strict import StrictRule
+from trizone.dynamo.table import Table
+from trizone.formats.templates.names import LocalTable, LocalTables
+
+DryRun: TypeAlias = Callable[[str, dict[str, Any], Table | None], Table | None]
+"""Checks an operation's request without effect, and returns the table as it would be afterwards. Raises ApiError."""
+
+
+class NestedParts(NamedTuple):
+    """Resources and names of exports that the stack `parent` has from nested templates or from Amplify."""
+
+    parent: str
+    resources: list[StackResource]
+    exports: set[str]
+
+
+class AdoptionScope(NamedTuple):
+    """Which existing tables a deployment may adopt: any if it `is_open`, and else those with these `table_ids`.
+
+    `owners` has the names of other stacks, by the TableIds of their tables. `retained` are the names of the tables
+    that this stack, or a deleted one of its name, has left behind on purpose. `nested` is what it may take over from
+    other stacks without being asked to.
+    """
+
+    is_open: bool = False
+    table_ids: frozenset[str] = frozenset()
+    owners: Mapping[str, str] = {}
+    retained: frozenset[str] = frozenset()
+    nested: tuple[NestedParts, ...] = ()
+
+    def allows(self, table: Table) -> bool:
+        """Return whether the caller has asked to adopt this table."""
+        return self.is_open or table.table_id in self.table_ids
+
+
+class Site(NamedTuple):
+    """The cluster at one moment, and the stack that is deployed to it."""
+
+    topology: Topology
+    region: str
+    account_id: str
+    regions: tuple[str, ...]
+    has_kinesis: bool
+    dry_run: DryRun
+    stack_name: str
+    tags: Mapping[str, str]
+    adoption: AdoptionScope = AdoptionScope()
+    strict_rules: frozenset[StrictRule] = frozenset()
+
+    def table(self, name: str, table_id: str) -> Table | None:
+        """None also if the name belongs to another table."""
+        table = self.topology.table_named(name)
+        return table if table is not None and table.table_id == table_id else None
+
+    def table_id(self, name: str) -> str:
+        """Empty if there is no such table."""
+        return table.table_id if (table := self.topology.table_named(name)) else ""
+
+    def local_tables(self, stack: Stack) -> LocalTables:
+        """Return the function by which the stack's template learns of the cluster's tables."""
+        own = {each.fixed_id for each in (*stack.resources.values(), *stack.replaced)}
+        dependents = frozenset((*stack.resources, *(each.key for each in stack.outputs)))
+
+        def find(name: str) -> LocalTable | None:
+            if (table := self.topology.table_named(name)) is None or table.status == "DELETING":
+                return None
+            stream_arn = f"{self.arn(name)}/stream/{table.stream.label}" if table.stream else ""
+            return LocalTable(stream_arn, table.table_id not in own and not self.adoption.allows(table), dependents)
+
+        return find
+
+    def arn(self, name: str) -> str:
+        """A table's."""
+        return table_arn(self.region, self.account_id, name)
+
+    def check_region(self, region: str, *path: str) -> None:
+        """Raises PropertyError unless it can have a replica."""
+        if region not in self.regions:
+            wanted = ",".join(dict.fromkeys((self.region, *self.regions, region)))
+            raise PropertyError(
+                f"The cluster has no region {region}; start it with `trizone up --regions {wanted}`.", *path
+            )
+
+
+Step: TypeAlias = Callable[[Site], Iterable[ApiCall]]
+"""The requests that are still needed. It is asked again after any failure that may pass, and waits by raising
+`ResourceInUseException`."""
+
+
+class Provider:
+    """Methods raise PropertyError or ApiError."""
+
+    def define(self, properties: object, site: Site) -> Definition:
+        """Check the properties and return their canonical form."""
+        raise NotImplementedError
+
+    def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
+        """The physical and the fixed id of a new resource."""
+        raise NotImplementedError
+
+    def exists(self, resource: StackResource, site: Site) -> bool:
+        """Whether the stack's own resource is there."""
+        raise NotImplementedError
+
+    def replaces(self, old: StackResource, new: Definition) -> bool:
+        """Whether the change needs a new resource. Raises if AWS refuses it."""
+        raise NotImplementedError
+
+    def collides(self, old: Definition, new: Definition) -> bool:
+        """Whether the old resource must go before its replacement can be made."""
+        return False
+
+    def check(self, resource: StackResource, site: Site) -> list[str]:
+        """Raise what applying it would raise, as far as that is known now. Returns warnings."""
+        for step in self.steps(resource, Stage.SETTINGS):
+            for name, request in step(site):
+                site.dry_run(name, request, None)
+        return []
+
+    def irreversible(self, resource: StackResource, stage: Stage, site: Site) -> Iterable[str]:
+        """Return a sentence for each change that this stage has yet to make, and that no rollback can undo."""
+        return ()
+
+    def observe(self, resource: StackResource, site: Site) -> Definition | None:
+        """Return the definition that undoes the changes which the resource is about to get. None if it is missing."""
+        return (resource.earlier or [resource.definition])[0] if self.exists(resource, site) else None
+
+    def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:
+        """The value of "Ref" or an attribute. It is a prediction while the resource is unsettled."""
+        return resource.physical_id if name in ("Ref", "Id") else None
+
+    def steps(self, resource: StackResource, stage: Stage) -> Iterable[Step]:
+        """What creates or changes it in this stage."""
+        return () if stage else (lambda site: self.apply(resource, site),)
+
+    def apply(self, resource: StackResource, site: Site) -> Iterable[ApiCall]:
+        """The only step of a simple resource."""
+        raise NotImplementedError
+
+    def delete(self, resource: StackResource, site: Site) -> Iterable[ApiCall]:
+        """The step that deletes it."""
+        raise NotImplementedError
+
+    def deletion(self, resource: StackResource) -> Iterable[Step]:
+        """All steps of its deletion."""
+        return (lambda site: self.delete(resource, site),)

@@ -1,0 +1,10 @@
+"""Reads the name of a table from a request, which may give its ARN instead. Pure."""
+
+from __future__ import annotations
+
+
+def table_name(name: str) -> str:
+    """The name in a table's name or ARN (arn:aws:dynamodb:REGION:ACCOUNT:table/NAME)."""
+    if name.startswith("arn:"):
+        return name.partition(":table/")[2].partition("/")[0]
+    return name

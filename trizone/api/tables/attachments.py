@@ -1,0 +1,57 @@
+"""Tags and the resource policy by ARN. A table and each of its streams have their own."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+
+from trizone.api.tables.stream_definitions import is_readable
+from trizone.cluster.catalog.topology import Topology
+from trizone.dynamo.table import Attachments, Table
+
+_NONE = Attachments()
+
+
+def stream_label(arn: str) -> str:
+    """The label in a stream's ARN; "" for any other ARN."""
+    match arn.split("/", 3):
+        case [_, _, "stream", label]:
+            return label
+    return ""
+
+
+def stream_owners(topology: Topology, name: str) -> Iterator[Table]:
+    """The table of this name, then the remains of its predecessors, newest first and under that name."""
+    if (table := topology.table_named(name)) is not None:
+        yield table
+    yield from (msgspec.structs.replace(each, name=name) for each in topology.remains if each.deleted_name == name)
+
+
+def stream_owner(topology: Topology, name: str, label: str) -> Table | None:
+    """The table, deleted or not, that has this stream. The label "*" stands for any."""
+    owners = stream_owners(topology, name)
+    return next((table for table in owners if label == "*" or any(each.label == label for each in table.streams)), None)
+
+
+def is_attachable(table: Table, arn: str, now: float) -> bool:
+    """Whether the ARN names the table itself, or one of its streams that is still readable."""
+    label = stream_label(arn)
+    return not label or any(stream.label == label and is_readable(stream, now) for stream in table.streams)
+
+
+def attachments_of(table: Table, arn: str) -> Attachments:
+    """The attachments of the table, or of its stream if the ARN names one."""
+    if label := stream_label(arn):
+        return table.stream_attachments.get(label, _NONE)
+    return Attachments(table.tags, table.resource_policy, table.policy_revision)
+
+
+def with_attachments(table: Table, arn: str, **changes: object) -> Table:
+    """The table with these members of `Attachments` changed. Drops the attachments of streams that are gone."""
+    label = stream_label(arn)
+    if not label:
+        return msgspec.structs.replace(table, **changes)
+    by_label = {**table.stream_attachments, label: msgspec.structs.replace(attachments_of(table, arn), **changes)}
+    kept = {each.label: by_label[each.label] for each in table.streams if by_label.get(each.label, _NONE) != _NONE}
+    return msgspec.structs.replace(table, stream_attachments=kept)

@@ -1,0 +1,315 @@
+"""UpdateTable's updates of global and vector indexes: one is created or deleted in a call, others' units changed.
+
+Texts: as public reports of answers by DynamoDB have them, most of all DDB-TABLE-137, 152, 160 to 164, 169 and 456,
+and for vector indexes AWS's fidelity tests and the answers that ExtendDB recorded in August 2026. All checks raise
+ApiError.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+import msgspec
+
+from trizone.api.tables import table_checks as checks
+from trizone.api.tables import vector_checks, warm_throughput
+from trizone.api.tables.index_checks import (
+    GLOBAL_INDEXES_MAX,
+    check_global_keys,
+    check_projected,
+    check_projection,
+    check_units,
+)
+from trizone.api.tables.table_checks import INVALID
+from trizone.api.tables.update_rules import creates_or_deletes, occupies_table
+from trizone.cluster.catalog.jobs import JOBS, index_job_id
+from trizone.cluster.catalog.topology import Topology
+from trizone.dynamo.definition.members import index_of, used_attributes
+from trizone.dynamo.errors import ApiError, limit_exceeded, resource_in_use, resource_not_found, validation
+from trizone.dynamo.reasons import Reason
+from trizone.dynamo.table import Index, KeySchema, ScalarType, Table, Throughput, VectorSpace
+from trizone.dynamo.throughput_changes import changed_throughput
+
+ALLOCATION_S_MAX = 60.0
+_IN_USE = "Attempt to change a resource which is still in use: "
+
+
+class _Kind(NamedTuple):
+    """A kind of derived index, as requests and messages name it."""
+
+    shape: str
+    words: str
+    actions: tuple[str, ...]
+    count_max: int
+
+    def updates(self, body: Mapping[str, Any]) -> list[dict[str, Any]]:
+        return body.get(f"{self.shape}Updates") or []
+
+    def of(self, table: Table) -> tuple[Index, ...]:
+        return table.vector_indexes if self is _VECTOR else table.global_indexes
+
+
+_GLOBAL = _Kind("GlobalSecondaryIndex", "global secondary index", ("Update", "Create", "Delete"), GLOBAL_INDEXES_MAX)
+_VECTOR = _Kind("VectorIndex", "vector secondary index", ("Create", "Delete"), vector_checks.VECTOR_INDEXES_MAX)
+
+
+def check_updates(body: Mapping[str, Any]) -> None:
+    """The checks that do not need the table."""
+    for kind in (_GLOBAL, _VECTOR):
+        names = [_action(kind, update)["IndexName"] for update in kind.updates(body)]
+        for name in names:
+            if names.count(name) > 1:
+                raise validation(
+                    f"{INVALID}Only one {kind.words} update per index is allowed simultaneously. Index: {name}"
+                )
+    defined = [definition["AttributeName"] for definition in body.get("AttributeDefinitions") or ()]
+    for wanted in filter(None, (update.get("Create") for update in _VECTOR.updates(body))):
+        vector_checks.check_space(wanted)
+        vector_checks.check_definitions(wanted, defined)
+        check_projection(wanted["Projection"])
+    if len(creates_or_deletes(body)) > 1:
+        raise only_one_index()
+
+
+def _action(kind: _Kind, update: Mapping[str, Any]) -> dict[str, Any]:
+    """The single action of an index update."""
+    given = [update[action] for action in kind.actions if update.get(action) is not None]
+    if not given:
+        members = ", ".join(f"{kind.shape}Update.{action}" for action in kind.actions)
+        raise validation(f"{INVALID}One of {members} must not be null")
+    if len(given) > 1:
+        raise validation(f"{INVALID}Only one {kind.words} action is allowed per {kind.shape}Update object")
+    action: dict[str, Any] = given[0]
+    if "Update" in update and action.get("WarmThroughput") == {}:
+        raise validation(
+            f"{INVALID}WarmThroughput must have at least one of ReadUnitsPerSecond or WriteUnitsPerSecond specified "
+            f"for index: {action['IndexName']}"
+        )
+    return action
+
+
+def with_updated_indexes(table: Table, body: Mapping[str, Any], now: float) -> Table:
+    """Apply the index updates to the table, which already has its new billing mode."""
+    for kind in (_GLOBAL, _VECTOR):
+        for update in kind.updates(body):
+            if (wanted := update.get("Create")) is not None:
+                table = _with_index(table, kind, wanted, body.get("AttributeDefinitions"))
+            elif (wanted := update.get("Delete")) is not None:
+                table = _without_index(table, kind, wanted["IndexName"])
+            else:
+                table = _with_changed_index(table, update["Update"], now)
+    vector_checks.check_vector_table(table)
+    return _with_billing(table)
+
+
+def being_updated(before: Table, after: Table, body: Mapping[str, Any]) -> Table:
+    """The table for the UpdateTable response: deleted indexes are still listed, and changed ones are updating."""
+    updated = {each["Update"]["IndexName"] for each in _GLOBAL.updates(body) if "Update" in each}
+    kept = {index.name for index in after.derived_indexes}
+    shown = [
+        msgspec.structs.replace(index, status="UPDATING") if index.name in updated else index
+        for index in after.derived_indexes
+    ]
+    shown += [
+        msgspec.structs.replace(index, status="DELETING") for index in before.derived_indexes if index.name not in kept
+    ]
+    status = "UPDATING" if occupies_table(body) else after.status
+    return msgspec.structs.replace(after.with_derived(shown), status=status)
+
+
+# --- create ---
+
+
+def _with_index(table: Table, kind: _Kind, wanted: dict[str, Any], definitions: list[dict[str, Any]] | None) -> Table:
+    names = [definition["AttributeName"] for definition in definitions or ()]
+    if kind is _GLOBAL:
+        if definitions is None:
+            raise validation(f"{INVALID}AttributeDefinitions is not specified for index: {wanted['IndexName']}")
+        _check_new_global(table, wanted, names)
+    index = msgspec.structs.replace(index_of(wanted), status="CREATING")
+    _check_name_is_free(table, index)
+    _check_none_under_way(table)
+    if len(kind.of(table)) >= kind.count_max:
+        raise limit_exceeded(
+            f"Subscriber limit exceeded: Number of {kind.words}es exceeds per-table limit of {kind.count_max}"
+        )
+    check_units(table, index, wanted)
+    check_projected((*table.indexes, index))
+    types = {definition["AttributeName"]: definition["AttributeType"] for definition in definitions or ()}
+    checks.check_defined_once(names)
+    _check_same_types(table, index, types)
+    return _with_indexes(table, (*table.derived_indexes, index), types | table.attribute_types)
+
+
+def _check_new_global(table: Table, wanted: dict[str, Any], defined: list[str]) -> None:
+    checks.check_index_keys_are_defined([element["AttributeName"] for element in wanted["KeySchema"]], defined)
+    check_global_keys(wanted["KeySchema"])
+    check_projection(wanted["Projection"])
+    _check_units_given(table, wanted["IndexName"], wanted)
+
+
+def _check_name_is_free(table: Table, index: Index) -> None:
+    for other in (each for each in table.indexes if each.name == index.name):
+        if index.vector is not None and other.status == "CREATING":
+            raise resource_in_use(f"{_IN_USE}Index is being created.  Table: {table.name} Index: {index.name}")
+        raise validation("Attempting to create an index which already exists")
+
+
+def _check_same_types(table: Table, index: Index, given: Mapping[str, ScalarType]) -> None:
+    """A new index cannot give a key, filter or vector another type. DynamoDB ignores the definitions that the index
+    does not use, whatever their types (the Parity Suite, July 2026)."""
+    known, space = table.attribute_types, index.vector
+    types = known | {name: given[name] for name in index.defined_attributes}
+    for keys in (table.keys, *map(_defining_keys, table.indexes)):
+        if any(types[name] != known[name] for name in keys.attributes):
+            raise _redefined(_schema_text(keys, known), _schema_text(keys, types))
+        if space is not None and space.attribute in keys.attributes:
+            raise _redefined(_schema_text(keys, known), _vector_text(space))
+    for other in (each.vector for each in table.vector_indexes if each.vector):
+        if other.attribute in index.defined_attributes:
+            raise _redefined(_vector_text(other), _schema_text(_defining_keys(index), types))
+        if space is not None and space.attribute == other.attribute and space.dimensions != other.dimensions:
+            raise _redefined(_vector_text(other), _vector_text(space))
+
+
+def _redefined(existing: str, new: str) -> ApiError:
+    return validation(
+        f"{INVALID}Attributes cannot be redefined. Please check that your attribute has the same type as previously "
+        f"defined. Existing schema: {existing} New schema: {new}"
+    )
+
+
+def _vector_text(space: VectorSpace) -> str:
+    return f"VectorIndexSchema:[VectorAttribute: key{{{space.attribute}:L:{space.dimensions}}}]"
+
+
+def _defining_keys(index: Index) -> KeySchema:
+    """The filters of a vector index stand where range attributes would."""
+    return KeySchema(index.keys.hash, tuple(name for name in index.defined_attributes if name not in index.keys.hash))
+
+
+def _schema_text(keys: KeySchema, types: Mapping[str, str]) -> str:
+    elements = [f"{name}:{types[name]}:{'HASH' if name in keys.hash else 'RANGE'}" for name in keys.attributes]
+    return "Schema:[" + ", ".join(f"SchemaElement: key{{{element}}}" for element in elements) + "]"
+
+
+def _check_units_given(table: Table, name: str, wanted: Mapping[str, Any]) -> None:
+    throughput = wanted.get("ProvisionedThroughput")
+    checks.check_throughput_bounds(throughput)
+    if table.billing == "PAY_PER_REQUEST":
+        if throughput:
+            raise validation(
+                f"{INVALID}Neither ReadCapacityUnits nor WriteCapacityUnits can be specified for index: {name} when "
+                "BillingMode is PAY_PER_REQUEST"
+            )
+    elif not throughput:
+        raise validation(f"{INVALID}Both ReadCapacityUnits and WriteCapacityUnits must be specified for index: {name}")
+
+
+def _check_none_under_way(table: Table) -> None:
+    if any(index.status in ("CREATING", "DELETING") for index in table.derived_indexes):
+        raise only_one_index()
+
+
+def only_one_index() -> ApiError:
+    """Return the error for a second index that is to be created or deleted at the same time."""
+    return limit_exceeded(
+        "Subscriber limit exceeded: Only 1 online index can be created or deleted simultaneously per table",
+        Reason.BUSY,
+    )
+
+
+# --- delete ---
+
+
+def _without_index(table: Table, kind: _Kind, name: str) -> Table:
+    gone = _existing(table, kind, name, "delete")
+    if kind is _VECTOR and gone.status == "CREATING" and not gone.backfilling:
+        raise resource_in_use(
+            f"{_IN_USE}Index creation is in resource allocation phase. Retry deletion during backfilling phase or when "
+            f"the index is active. Table: {table.name} Index: {name}"
+        )
+    kept = tuple(index for index in table.derived_indexes if index is not gone)
+    # An index may be deleted during its backfill.
+    if any(index.status == "CREATING" for index in kept):
+        raise only_one_index()
+    return _with_indexes(table, kept, table.attribute_types)
+
+
+def check_table_can_go(table: Table, topology: Topology, now: float) -> None:
+    """A table cannot be deleted while it gains a vector index. A stuck allocation must not keep it for ever."""
+    for index in table.vector_indexes if table.status != "CREATING" else ():
+        job = JOBS.get(topology.records, index_job_id(index.table))
+        is_stuck = not index.backfilling and job is not None and abs(now - job.started) > ALLOCATION_S_MAX
+        if index.status == "CREATING" and not is_stuck:
+            raise resource_in_use(f"{_IN_USE}Cannot delete table while indexes are being created, updated, or deleted.")
+
+
+def _with_indexes(table: Table, indexes: tuple[Index, ...], types: Mapping[str, ScalarType]) -> Table:
+    """The table with these derived indexes. As on DynamoDB, attribute definitions that nothing uses are dropped."""
+    changed = table.with_derived(indexes)
+    used = used_attributes(changed)
+    return msgspec.structs.replace(
+        changed, attribute_types={name: kind for name, kind in _in_order(table.attribute_types, types) if name in used}
+    )
+
+
+def _in_order(known: Mapping[str, ScalarType], types: Mapping[str, ScalarType]) -> list[tuple[str, ScalarType]]:
+    """The attribute definitions, existing ones first."""
+    return [(name, types[name]) for name in known] + [(name, kind) for name, kind in types.items() if name not in known]
+
+
+def _existing(table: Table, kind: _Kind, name: str, doing: str) -> Index:
+    found = next((index for index in kind.of(table) if index.name == name), None)
+    if found is not None:
+        return found
+    if any(index.name == name for index in table.indexes):
+        raise validation(f"Cannot {doing} an index that is not a {kind.shape}: {name}")
+    raise resource_not_found(f"Requested resource not found: Index {name} for table {table.name}")
+
+
+# --- update ---
+
+
+def _with_changed_index(table: Table, wanted: dict[str, Any], now: float) -> Table:
+    index = _existing(table, _GLOBAL, wanted["IndexName"], "update")
+    if table.billing == "PAY_PER_REQUEST" and not (wanted.get("OnDemandThroughput") or wanted.get("WarmThroughput")):
+        raise validation(
+            f"{INVALID}The only Updates for index: {index.name} when TableThroughputMode is PAY_PER_REQUEST can be to "
+            "OnDemandThroughput, WarmThroughput"
+        )
+    if index.status == "CREATING":
+        raise resource_in_use(f"{_IN_USE}Index is being created: {index.name}")
+    changed = warm_throughput.with_requested_units(_with_units(table, index, wanted, now), table, wanted)
+    indexes = tuple(changed if each is index else each for each in table.global_indexes)
+    return msgspec.structs.replace(table, global_indexes=indexes)
+
+
+def _with_units(table: Table, index: Index, wanted: dict[str, Any], now: float) -> Index:
+    units = wanted.get("ProvisionedThroughput")
+    if not units:
+        return index
+    _check_units_given(table, index.name, wanted)
+    read, write = units["ReadCapacityUnits"], units["WriteCapacityUnits"]
+    current = index.throughput
+    first = current == Throughput()
+    throughput = Throughput(read, write) if first else changed_throughput(current, read, write, now, index.name)
+    return msgspec.structs.replace(index, throughput=throughput)
+
+
+def _with_billing(table: Table) -> Table:
+    """Indexes follow their table's billing mode."""
+    if table.billing == "PAY_PER_REQUEST":
+        indexes = tuple(
+            msgspec.structs.replace(index, throughput=Throughput()) if index.throughput != Throughput() else index
+            for index in table.global_indexes
+        )
+    else:
+        for index in table.global_indexes:
+            if index.throughput == Throughput():
+                raise validation(f"{INVALID}ProvisionedThroughput must be specified for index: {index.name}")
+        indexes = tuple(
+            msgspec.structs.replace(index, on_demand_read=-1, on_demand_write=-1) for index in table.global_indexes
+        )
+    return msgspec.structs.replace(table, global_indexes=indexes)

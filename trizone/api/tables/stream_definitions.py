@@ -1,0 +1,75 @@
+"""Enabling and disabling streams, in DynamoDB's words: DDB-TABLE-018, 437 and 442."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from trizone.api.tables.table_checks import INVALID
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
+from trizone.dynamo.errors import validation
+from trizone.dynamo.table import DISABLED_STREAM_SECONDS, StreamView, Table, TableStream, label_at
+
+_STEP = 0.001
+
+
+def new_stream(specification: dict[str, Any] | None, now: float) -> TableStream | None:
+    """The stream of a new table. Raises ApiError."""
+    if not specification:
+        return None
+    enabled, view = specification["StreamEnabled"], specification.get("StreamViewType")
+    if enabled and not view:
+        raise validation(f"{INVALID}Table is being created with a stream enabled, UpdateViewType is required")
+    if view and not enabled:
+        raise validation(
+            f"{INVALID}Table is being created with a stream disabled, UpdateViewType should not be specified"
+        )
+    return _stream(view, now) if view else None
+
+
+def changed_streams(
+    table: Table, specification: dict[str, Any], now: float, *, may_replace: bool = False
+) -> tuple[TableStream, ...]:
+    """Return the table's streams after an UpdateTable with this StreamSpecification. Raises ApiError.
+
+    With `may_replace`, a stream of another view type ends in the same change, so that no write misses both.
+    """
+    current, view = table.stream, specification.get("StreamViewType")
+    if may_replace and current is not None and view not in (None, current.view):
+        ended = changed_streams(table, {"StreamEnabled": False}, now)
+        return changed_streams(msgspec.structs.replace(table, streams=ended), specification, now)
+    kept = tuple(stream for stream in table.streams if is_readable(stream, now))
+    if specification["StreamEnabled"]:
+        if not view:
+            raise validation(f"{INVALID}If stream is being enabled then UpdateViewType is required")
+        if current is not None:
+            raise validation(f"Table already has an enabled stream: TableName: {table.name}")
+        # No two streams of a table may have one label.
+        since = max((stream.enabled + _STEP for stream in kept), default=0.0)
+        return (*kept, _stream(view, max(now, since)))
+    if view:
+        raise validation(f"{INVALID}If stream is being disabled, then UpdateViewType must not be specified")
+    if current is None:
+        raise validation(f"Table has no stream to disable: TableName: {table.name}")
+    return (*kept[:-1], msgspec.structs.replace(current, disabled=now))
+
+
+def with_shard_format(table: Table, before: Table | None, topology: Topology) -> Table:
+    """Give a stream that `before` lacks the shard ids and ending numbers that every router can show."""
+    stream = table.stream
+    known = [each.label for each in before.streams] if before else []
+    if stream is None or stream.label in known or not topology.enabled(Feature.CLOSING_SHARDS):
+        return table
+    new = msgspec.structs.replace(stream, dated_shards=True, exact_ends=topology.enabled(Feature.EXACT_SHARD_ENDS))
+    return msgspec.structs.replace(table, streams=(*table.streams[:-1], new))
+
+
+def is_readable(stream: TableStream, now: float) -> bool:
+    """Whether the stream may still have records."""
+    return not stream.disabled or now < stream.disabled + DISABLED_STREAM_SECONDS
+
+
+def _stream(view: StreamView, now: float) -> TableStream:
+    return TableStream(label_at(now), view, now)

@@ -1,0 +1,117 @@
+"""Which changes one UpdateTable request may combine. Most must be the only change, and the class changes rarely.
+
+Texts and their order: as DynamoDB answered in October 2026, see DDB-TABLE-174, 224, 359, 382, 433 and 449 in the
+findings of AWS's controller for Kubernetes (aws-controllers-k8s/dynamodb-controller, docs/api-quirks).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+
+from trizone.api.tables.table_checks import INVALID
+from trizone.dynamo.definition.stored_times import is_recent
+from trizone.dynamo.errors import ApiError, limit_exceeded, validation
+from trizone.dynamo.table import Table
+
+CLASS_CHANGES_WINDOW_S: Final = 30 * 86_400
+INDEX_UPDATES: Final = ("GlobalSecondaryIndexUpdates", "VectorIndexUpdates")
+CHANGES: Final = (
+    "ProvisionedThroughput",
+    "BillingMode",
+    "StreamSpecification",
+    *INDEX_UPDATES,
+    "SSESpecification",
+    "ReplicaUpdates",
+    "DeletionProtectionEnabled",
+    "OnDemandThroughput",
+    "WarmThroughput",
+    "TableClass",
+)
+NONE_IF_EMPTY: Final = (*INDEX_UPDATES, "ReplicaUpdates", "OnDemandThroughput", "WarmThroughput")
+
+ALONE: Final = {
+    "ReplicaUpdates": "Replica modification must be the only operation in the request",
+    "SSESpecification": "Server-Side Encryption modification must be the only operation in the request",
+    "TableClass": "TableClass modification must be the only operation in the request",
+    "DeletionProtectionEnabled": "DeletionProtection modification must be the only operation in the request",
+    "WarmThroughput": "WarmThroughput must be the only operation in the request",
+}
+"""Members that cannot be combined with any other. The error names the first."""
+
+
+OCCUPYING: Final = ("BillingMode", "ProvisionedThroughput", "StreamSpecification", "TableClass", "ReplicaUpdates")
+"""Changes during which DynamoDB shows the table as UPDATING (DDB-TABLE-410)."""
+
+
+def check_changes(body: dict[str, Any]) -> None:
+    """Raises ValidationException if the request changes nothing, or combines changes that need separate requests."""
+    wanted = changes_in(body)
+    if not wanted:
+        raise validation(
+            "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, GlobalSecondaryIndexUpdates, "
+            "SSESpecification, ReplicaUpdates, MultiAccountReplicaReady, ReplicaTransitRoleArn, "
+            "MultiRegionConsistency, DeletionProtectionEnabled, OnDemandThroughput, WarmThroughput or TableClass is "
+            "required"
+        )
+    for member in INDEX_UPDATES:
+        if body.get(member) == []:
+            raise _invalid(f"List of {member} is empty")
+    if len(wanted) > 1:
+        _check_together(wanted, body)
+
+
+def changes_in(body: Mapping[str, Any]) -> set[str]:
+    """The members of `CHANGES` that the request has."""
+    return {member for member in CHANGES if _asks(body, member)}
+
+
+def creates_or_deletes(body: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """The request's updates that create or delete an index, of either kind."""
+    return [update for member in INDEX_UPDATES for update in body.get(member) or () if "Update" not in update]
+
+
+def occupies_table(body: Mapping[str, Any]) -> bool:
+    """Whether the response shows the table as UPDATING. Other changes show only in the affected part."""
+    return any(body.get(member) for member in OCCUPYING) or bool(creates_or_deletes(body))
+
+
+def _asks(body: Mapping[str, Any], member: str) -> bool:
+    value = body.get(member)
+    return value is not None and (bool(value) or member not in NONE_IF_EMPTY)
+
+
+def _check_together(wanted: set[str], body: dict[str, Any]) -> None:
+    updates: list[dict[str, Any]] = body.get("GlobalSecondaryIndexUpdates") or []
+    for verb in ("Create", "Delete") if wanted == {"GlobalSecondaryIndexUpdates", "WarmThroughput"} else ():
+        if any(verb in update for update in updates):
+            raise _invalid(f"{verb} global secondary index cannot be specified when updating WarmThroughput")
+    for member, text in ALONE.items():
+        if member in wanted:
+            raise _invalid(text)
+    if "OnDemandThroughput" in wanted and wanted & {"StreamSpecification", *INDEX_UPDATES}:
+        raise _invalid("OnDemandThroughput can only be combined with BillingMode in an UpdateTable request")
+    units = "ProvisionedThroughput" in wanted or body.get("BillingMode") == "PROVISIONED"
+    streams = "StreamSpecification" in wanted
+    if units and streams:
+        raise _invalid("You cannot modify stream status while updating table IOPS")
+    if (units or streams) and creates_or_deletes(body):
+        doing = "updating table IOPS" if units else "changing stream status"
+        raise _invalid(f"You cannot create or delete index while {doing}")
+
+
+def _invalid(text: str) -> ApiError:
+    return validation(f"{INVALID}{text}")
+
+
+def with_class(table: Table, wanted: str, now: float) -> Table:
+    """The class may change twice in 30 days. Naming the current class does not count."""
+    if wanted == (table.table_class or "STANDARD"):
+        return msgspec.structs.replace(table, table_class=wanted)
+    if table.table_class_changed_before and is_recent(table.table_class_changed_before, now, CLASS_CHANGES_WINDOW_S):
+        raise limit_exceeded("Subscriber limit exceeded: Updates to TableClass are limited to 2 times in 30 day(s).")
+    return msgspec.structs.replace(
+        table, table_class=wanted, table_class_changed=now, table_class_changed_before=table.table_class_changed
+    )

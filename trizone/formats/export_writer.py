@@ -1,0 +1,156 @@
+"""Writes an export's data files and manifests, and resumes after the last complete file.
+
+The checkpoint has a constant size. It names the last file's receipt, a temporary object that holds the file's manifest
+entry and names the receipt before it. Data files have random names, so a replaced worker cannot overwrite one.
+Only a worker that resumes reads from the bucket. If it may not, it starts over.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+import io
+from base64 import b64encode
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Final, TypeAlias
+
+import msgspec
+from isal import isal_zlib
+
+from trizone.cluster.objects.store import AccessDeniedError, ObjectStore
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.tasks import read_ahead
+from trizone.formats.export_lines import RecordPage, Records, export_lines
+from trizone.formats.manifests import FILES, DataFile, Export, data_files, manifests
+
+FILE_BYTES = 16 << 20
+"""A data file ends once it has this much text. It is held in memory, compressed, until then."""
+SLICE_RECORDS: Final = {"DYNAMODB_JSON": 500, "ION": 32}
+"""How many records are encoded before other requests get their turn."""
+_RECEIPTS: Final = "_receipts/"
+_GZIP: Final = 31
+
+RecordSource: TypeAlias = Callable[[bytes], AsyncIterator[RecordPage]]
+"""The pages after a position that one of its pages had; all of them for b""."""
+
+
+class ExportState(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A checkpoint. `written`: all data files are complete. `published`: so are the manifests."""
+
+    position: bytes = b""
+    fraction: float = 0.0
+    items: int = 0
+    size: int = 0
+    receipt: str = ""
+    written: bool = False
+    published: bool = False
+
+
+class _Receipt(msgspec.Struct, frozen=True):
+    file: DataFile
+    previous: str
+
+
+class _OpenFile:
+    def __init__(self, export: Export) -> None:
+        self._format = export.format
+        self._compressor = isal_zlib.compressobj(2, wbits=_GZIP)
+        self._md5 = hashlib.md5(usedforsecurity=False)
+        self._data = io.BytesIO()  # it hands over its buffer, where joining chunks would copy them all in one turn
+        self.items = self.length = 0
+
+    async def add(self, records: Records) -> None:
+        step = SLICE_RECORDS[self._format]
+        for at in range(0, len(records), step):
+            text = export_lines(records[at : at + step], self._format)
+            self._append(self._compressor.compress(text))
+            self.length += len(text)
+            await asyncio.sleep(0)
+        self.items += len(records)
+
+    async def upload(self, store: ObjectStore, key: str) -> DataFile:
+        self._append(self._compressor.flush())
+        etag = await store.put(key, self._data.getvalue())
+        return DataFile(self.items, b64encode(self._md5.digest()).decode(), etag, key)
+
+    def _append(self, chunk: bytes) -> None:
+        self._data.write(chunk)
+        self._md5.update(chunk)
+
+
+class ExportWriter:
+    """Writes one export. `save` makes a checkpoint durable, and raises if another writer has taken over."""
+
+    def __init__(
+        self,
+        export: Export,
+        store: ObjectStore,
+        clock: Clock,
+        random: RandomSource,
+        save: Callable[[ExportState], Awaitable[None]],
+    ) -> None:
+        self._export = export
+        self._store = store
+        self._clock = clock
+        self._random = random
+        self._save = save
+        self._receipts: dict[str, _Receipt] = {}
+
+    async def write(self, source: RecordSource, state: ExportState) -> ExportState:
+        """Complete the export from a checkpoint. Raises ObjectStoreError and the errors of `source`."""
+        if state.receipt and not state.published:
+            try:
+                await self._files(state)
+            except AccessDeniedError:  # a write-only bucket does not give the receipts back
+                state = ExportState()
+        if not state.written:
+            await self._store.put(self._export.key("_started"), b"")
+            state = await self._write_data(source, state)
+        files = None
+        if not state.published:
+            files = await self._files(state)
+            for key, data in manifests(self._export, files, state.size, self._clock.wall()).items():
+                await self._store.put(key, data)
+            await self._save(state := msgspec.structs.replace(state, published=True))
+        with contextlib.suppress(AccessDeniedError):  # the export is valid in a bucket that forbids deleting or listing
+            await self._delete_leftovers(files)
+        return state
+
+    async def _write_data(self, source: RecordSource, state: ExportState) -> ExportState:
+        file = _OpenFile(self._export)
+        async with read_ahead(source(state.position)) as pages:
+            async for page in pages:
+                if file.length >= FILE_BYTES:
+                    state, file = await self._finish(file, state), _OpenFile(self._export)
+                await file.add(page.records)
+                items, size = state.items + len(page.records), state.size + page.size
+                state = ExportState(page.position, page.fraction, items, size, state.receipt)
+        return await self._finish(file, msgspec.structs.replace(state, written=True))
+
+    async def _finish(self, file: _OpenFile, state: ExportState) -> ExportState:
+        name = self._random.bytes(8)
+        receipt = _Receipt(await file.upload(self._store, self._export.data_key(name)), state.receipt)
+        await self._store.put(self._export.key(_RECEIPTS + name.hex()), msgspec.json.encode(receipt))
+        self._receipts[name.hex()] = receipt
+        await self._save(state := msgspec.structs.replace(state, receipt=name.hex()))
+        return state
+
+    async def _files(self, state: ExportState) -> list[DataFile]:
+        files, name = [], state.receipt
+        while name:
+            if name not in self._receipts:
+                data = await self._store.get(self._export.key(_RECEIPTS + name))
+                self._receipts[name] = msgspec.json.decode(data, type=_Receipt)
+            receipt = self._receipts[name]
+            files.append(receipt.file)
+            name = receipt.previous
+        return files[::-1]
+
+    async def _delete_leftovers(self, files: list[DataFile] | None) -> None:
+        """Delete the receipts, and the files of interrupted workers: ImportTable reads the folder, not the manifest."""
+        kept = {file.key for file in files or data_files(await self._store.get(self._export.key(FILES)))}
+        for prefix in (self._export.data_prefix, self._export.key(_RECEIPTS)):
+            for key in [each.key async for each in self._store.list(prefix) if each.key not in kept]:
+                await self._store.delete(key)
