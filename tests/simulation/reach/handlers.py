@@ -20,7 +20,7 @@ from tests.support.simulated.process import current_process
 from tests.support.sources import ROOT
 
 NODE: Final = ROOT / "storagenode"
-OTHER_PACKAGES: Final = ("capacity", "feeds", "serving", "state", "vectors")
+OTHER_PACKAGES: Final = ("capacity", "connections", "control", "core", "feeds", "serving", "state", "vectors")
 """These serve requests. Every other package of the node counts, so a new one is not overlooked."""
 _NOTE: Final = "_note_entered_handler"
 
