@@ -45,8 +45,9 @@ PROBE_BYTES: Final = 1 << 20
 NEEDS_SPACE: Final = "the repair waits for disk space"
 NEEDS_PEER: Final = "the repair waits for another replica's snapshot"
 REMEDY: Final = (
-    "neither its own snapshot and log nor another replica is whole; its intact rows are served, requests that "
-    "meet a damaged one fail: write the items that are missing again, or load the table from a backup"
+    "neither its own snapshot and log nor another replica is intact. Requests for damaged items fail, and all "
+    "requests to the partition fail if items may be missing or the table is encrypted. Start the nodes that are "
+    "down, or restore the table from a backup"
 )
 
 _log = logging.getLogger(__name__)
