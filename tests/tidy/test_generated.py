@@ -24,7 +24,7 @@ def test_wire_is_fresh(tmp_path: Path) -> None:
 
 
 def test_wire_holds_generated_code_and_proto_holds_contracts_only() -> None:
-    assert {path.suffix for path in (ROOT / "proto").iterdir()} == {".proto"}
+    assert {path.suffix for path in (ROOT / "proto").iterdir() if path.name != "README.md"} == {".proto"}
 
 
 def test_the_table_of_commands_is_fresh() -> None:
