@@ -1,4 +1,8 @@
-"""Creates, lists and deletes cluster backups: one ordinary backup of each table, and a copy of the catalog."""
+"""Creates, lists and deletes cluster backups: one ordinary backup of each table, and a copy of the catalog.
+
+Several clusters may share an archive. Each has its own folder there, its *root*, and keeps a current copy of its
+catalog, its *latest state*. A cluster backup exists once its copy of the catalog is written, which is the last step.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +56,7 @@ from trizone.operator_tools.backup.stacks import copy_stacks
 from trizone.toolkit.client.cluster_client import ClusterClient
 
 STACK_READS_MAX: Final = 5
-"""The stacks are read again after a failure that may pass, or if a table has changed meanwhile. The last try counts."""
+"""The most attempts to read the stacks. A transient failure or a changed table causes another. The last one counts."""
 RUNNING_S: Final = 3 * COPY_AGAIN_S
 """A cluster whose latest state is older than this counts as stopped."""
 
@@ -66,7 +70,10 @@ class CreatedBackup(NamedTuple):
 
 
 class DeletedBackup(NamedTuple):
-    """`copy` is None if it was damaged, so that its tables' backups stay. Another cluster's items stay too."""
+    """A deleted backup's copy of the catalog, and whether this cluster had made it.
+
+    `copy` is None if it was damaged; its tables' backups then remain. So do the items in another cluster's backup.
+    """
 
     copy: CatalogCopy | None
     is_own: bool
@@ -108,31 +115,35 @@ def _check_name(name: str) -> None:
 
 
 async def _create(admin: AdminConnection, store: ObjectStore, name: str, settings: RouterSettings) -> CreatedBackup:
+    """Back up each table, wait until all are finished, and write the copy of the catalog. Undo it all on failure."""
     if name.startswith(LATEST):
         raise CommandError(f"Names that begin with {LATEST} are reserved for latest states; choose another.", code=1)
     client = await checked_client(admin, store)
-    first = ArchiveRoot(new_root_name(admin.cluster_id, SystemRandom().bytes(4)))
-    own = await admin.records.change(ROOTS, OWN, lambda stored: stored or first) or first
+    new_root = ArchiveRoot(new_root_name(admin.cluster_id, SystemRandom().bytes(4)))
+    own = await admin.records.change(ROOTS, OWN, lambda stored: stored or new_root) or new_root
     await _check_free(store, own.name, name)
     rows = RelayedRows(admin, await admin.topology())
     copy, problem = await _definitions(rows, settings, await cluster_time(admin))
-    keys, written = dict[str, str](), ""
+    keys: dict[str, str] = {}  # the catalog key of each table's backup, by table name
+    copy_key = ""  # set once the copy may be in the archive
     try:
         for table in copy.tables:
             keys[table.name], _ = await client.create_backup(table, name, await cluster_time(admin), SystemRandom())
         backups = await _available(admin, keys.values())
         copy = replace(copy, root=own_root(await admin.topology()), backups=backups, table_backups=keys)
         await _check_free(store, copy.root, name)  # another command may have been faster
-        await store.put(written := cluster_backup_key(copy.root, name), encode_document(copy))
-        await read_catalog(store, written)
+        copy_key = cluster_backup_key(copy.root, name)
+        await store.put(copy_key, encode_document(copy))
+        await read_catalog(store, copy_key)  # verifies the upload
     except BaseException:
-        if written:  # it would be listed as a backup, although its tables' backups go
+        if copy_key:  # otherwise it would be listed, although its tables' backups are deleted
             with contextlib.suppress(ObjectStoreError):
-                await store.delete(written)
+                await store.delete(copy_key)
         with contextlib.suppress(ApiError):
             await _delete_records(admin, keys.values())
         raise
-    return CreatedBackup(name, copy, problem and f"the backup holds no stacks, because {problem}")
+    warning = f"the backup holds no stacks, because {problem}" if problem else ""
+    return CreatedBackup(name, copy, warning)
 
 
 async def _check_free(store: ObjectStore, root: str, name: str) -> None:
@@ -151,7 +162,9 @@ async def _definitions(rows: RelayedRows, settings: RouterSettings, now: float) 
         for table in copy.tables:
             if table.key_refusal:
                 raise CommandError(f"Nothing was backed up. Table {table.name}: {table.key_refusal.message}", code=1)
-        stacks, problem, may_pass = dict[str, StackCopy](), "", False
+        stacks: dict[str, StackCopy] = {}
+        problem = ""
+        is_transient = False
         try:
             if rows.topology.enabled(Feature.STACK_BACKUPS):
                 stacks = await copy_stacks(rows, unlock)
@@ -160,11 +173,13 @@ async def _definitions(rows: RelayedRows, settings: RouterSettings, now: float) 
         except ArchiveKeyError as error:
             problem = f"this command cannot encrypt them: {error}"
         except ApiError as error:
-            problem, may_pass = f"they cannot be read: {error.message}", error.status >= 500
+            problem = f"they cannot be read: {error.message}"
+            is_transient = error.status >= 500
             await asyncio.sleep(POLL_INTERVAL_S)  # after a split, the catalog gets the new partitions
         await rows.refresh()
         after = copy_of(rows.topology, copy.time)
-        if not may_pass and (not stacks or (after.tables, after.mappings) == (copy.tables, copy.mappings)):
+        is_consistent = not stacks or (after.tables, after.mappings) == (copy.tables, copy.mappings)
+        if is_consistent and not is_transient:
             break
     return replace(copy, stacks=tuple(stacks), stack_copies=stacks, lacks_stacks=bool(problem)), problem
 
@@ -181,38 +196,48 @@ async def _available(admin: AdminConnection, keys: Collection[str]) -> dict[str,
 
 
 async def _delete(admin: AdminConnection, store: ObjectStore, name: str, written: float | None) -> DeletedBackup:
+    """Delete a cluster backup.
+
+    Another cluster's must be named as CLUSTER/NAME, unless this cluster has replaced that one or its root is gone.
+    """
     topology = await admin.topology()
-    entry = await find_entry(store, name, own := own_root(topology))
+    own = own_root(topology)
+    entry = await find_entry(store, name, own)
     if entry.is_latest:
         raise CommandError(f"{name} is a cluster's latest state, not a backup.", code=1)
-    is_own, copy = entry.root == own, entry.copy
+    is_own = entry.root == own
+    copy = entry.copy
     if written is not None and copy is not None and copy.time != written:
         raise CommandError(f"{name} is now the name of another backup; nothing was deleted.", code=1)
     now = await cluster_time(admin)
-    is_named = is_own or "/" in name or await _was_taken_over(store, entry, topology, now)
-    if not is_named and await has_folder(store, entry.root):
+    may_delete = is_own or "/" in name or await _was_taken_over(store, entry, topology, now)
+    if not may_delete and await has_folder(store, entry.root):
         raise CommandError(
             f"The backup {name} belongs to another cluster. To delete it anyway, name it {entry.full_name}.", code=1
         )
-    if is_own and own and copy is not None:  # this cluster may be a copy, and the original may come back for it
+    if is_own and own and copy is not None:
+        # Keep a retired copy: this cluster may be a clone, and the original may still need the backup.
         retired = Retired(int(now * 1000), entry.name)
         await store.put(f"{root_prefix(own)}{RETIRED_CATALOGS}{retired}", encode_document(copy))
     listed = BACKUPS.all(topology.records)
-    keys = [key for key in (copy.table_backups.values() if copy else ()) if key in listed]
+    table_backups = copy.table_backups if copy else {}
+    keys = [key for key in table_backups.values() if key in listed]
     await _delete_records(admin, [key for key in keys if is_own or _lies_in(listed[key], entry.root)])
     await store.delete(entry.key)
     return DeletedBackup(copy, is_own)
 
 
 async def _was_taken_over(store: ObjectStore, entry: CatalogFile, topology: Topology, now: float) -> bool:
-    """Return whether this cluster was restored from the entry's. Release 288832b only listed that one's backups.
+    """Return whether this cluster was restored from the entry's cluster, and has replaced it.
 
     If that cluster has written its latest state since, and recently, it still runs, and this one is a drill or a copy.
     """
-    root, listed = ROOTS.get(topology.records, OWN), BACKUPS.all(topology.records).values()
+    root = ROOTS.get(topology.records, OWN)
+    listed = BACKUPS.all(topology.records).values()
     if (restored := RESTORED_FROM.get(topology.records, entry.root)) is not None:
         latest = (await latest_state(store, entry.root)).copy
         return latest is None or latest.time <= max(restored, now - RUNNING_S)
+    # A restore by release 288832b left no such record. Its only trace is the other cluster's backups in the catalog.
     return any(_lies_in(backup, entry.root) and not (root and backup.is_of(root)) for backup in listed)
 
 

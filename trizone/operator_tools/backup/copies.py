@@ -1,4 +1,8 @@
-"""Opens the archive and finds the copies of catalogs in it. Its functions raise CommandError."""
+"""Opens the archive and finds the copies of catalogs in it. Its functions raise CommandError.
+
+Several clusters may share an archive, and each has its own folder there, its *root*. A copy of a catalog is either a
+named cluster backup, or a cluster's *latest state*, which its auto-admin keeps current.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +41,7 @@ POLL_INTERVAL_S = 0.2
 
 
 class CatalogFile(NamedTuple):
-    """A cluster backup, or a history's latest state. `copy` is None if it cannot be read."""
+    """A cluster backup, or a cluster's latest state. `copy` is None if it cannot be read."""
 
     key: str
     name: str
@@ -46,7 +50,7 @@ class CatalogFile(NamedTuple):
 
     @property
     def is_latest(self) -> bool:
-        """Whether auto-admin keeps it current."""
+        """Whether it is a latest state rather than a backup."""
         return self.name.startswith(LATEST)
 
     @property
@@ -94,7 +98,8 @@ async def cluster_time(admin: AdminConnection) -> float:
 
 def own_root(topology: Topology) -> str:
     """Return the name of the cluster's own folder in the archive, or "" if it has not used the archive yet."""
-    return root.name if (root := ROOTS.get(topology.records, OWN)) else ""
+    root = ROOTS.get(topology.records, OWN)
+    return root.name if root else ""
 
 
 async def cluster_backups(store: ObjectStore, name: str = "") -> list[CatalogFile]:
@@ -114,7 +119,8 @@ async def cluster_backups(store: ObjectStore, name: str = "") -> list[CatalogFil
                 if not name:
                     bare = {stack: replace(each, body=b"") for stack, each in copy.stack_copies.items()}
                     copy = replace(copy, stack_copies=bare)
-                entries += [CatalogFile(key, found, copy.root, copy)] if root in ("", copy.root) else []
+                if root in ("", copy.root):
+                    entries.append(CatalogFile(key, found, copy.root, copy))
     return entries
 
 
@@ -149,14 +155,18 @@ async def find_entry(store: ObjectStore, name: str, own: str) -> CatalogFile:
     found = [each for each in found if each.root == own] or found
     if not found:
         raise CommandError(f"The archive has no backup {name}; see trizone cluster backup --list.", code=1)
-    if len({each.copy.time if each.copy else each.root for each in found}) > 1:  # a fork has copies of its parent's
+    # A forked cluster has copies of its parent's backups. Those have the same time, and count as one.
+    distinct = {each.copy.time if each.copy else each.root for each in found}
+    if len(distinct) > 1:
         choices = ", ".join(each.full_name for each in found)
         raise CommandError(f"Several clusters have a backup {name}; name one of {choices}.", code=1)
     return found[0] if len(found) == 1 else await _with_folder(store, found)
 
 
 async def _with_folder(store: ObjectStore, equal: list[CatalogFile]) -> CatalogFile:
-    return next(iter([each for each in equal if await has_folder(store, each.root)]), equal[0])
+    """Return one of several copies of the same backup, preferring one whose root still exists."""
+    existing = [each for each in equal if await has_folder(store, each.root)]
+    return existing[0] if existing else equal[0]
 
 
 def shown_time(seconds: float) -> str:

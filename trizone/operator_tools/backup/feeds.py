@@ -1,6 +1,8 @@
 """Restores what sends a table's changes out of the cluster, so that none of it sends anything until it is enabled.
 
-Event source mappings and Kinesis destinations are stored as disabled from the start. Replicas are only listed.
+Event source mappings and Kinesis destinations are stored as disabled from the start. Replicas in other regions are not
+restored. Each is added to the restore's `listing`, with the AWS CLI command that brings it back. *Former* means as it
+was in the backup.
 """
 
 from __future__ import annotations
@@ -49,7 +51,8 @@ def list_destination(former: Table, restored: Table, listing: RestoreListing, aw
 
 def list_replicas(former: Table, restored: Table, listing: RestoreListing, aws: AwsCommands) -> None:
     """List the replicas in other regions that the table had, and does not have here."""
-    for region in (each.region for each in others(former) if is_replica(former, each.region)):
+    former_regions = (each.region for each in others(former) if is_replica(former, each.region))
+    for region in former_regions:
         if region == aws.region or is_replica(restored, region):
             continue
         name = f"{region} of {restored.name}"
@@ -63,17 +66,25 @@ def list_replicas(former: Table, restored: Table, listing: RestoreListing, aws: 
 
 
 class MappingRestore:
-    """Adds mappings to the `restored` tables, which are by name. It notes each new UUID in the `translation`."""
+    """The step of a restore that adds event source mappings.
+
+    `restored` has the restored tables by name. Each UUID that has to change is recorded in `translation`.
+    """
 
     def __init__(self, rows: RelayedRows, restored: Mapping[str, Table], translation: Translation) -> None:
-        self._rows, self._restored, self._translation = rows, restored, translation
+        self._rows = rows
+        self._restored = restored
+        self._translation = translation
 
     async def add(self, former: EventSourceMapping, listing: RestoreListing, aws: AwsCommands) -> None:
         """Store the mapping as disabled, unless an earlier run has. Raises ApiError if the outcome is unknown."""
         new = self._translated(former)
         name = f"{new.uuid} ({new.table_name} to {new.function_name})"
         stored = MAPPINGS.get(self._rows.topology.records, new.uuid)
-        if stored is None and (reason := self._missing_source(former) or await self._store(new)):
+        reason = ""
+        if stored is None:
+            reason = self._missing_source(former) or await self._store(new)
+        if reason:
             listing.add("mapping", name, "left out", f"left out, because {reason}")
         elif stored is not None and stored.enabled:
             listing.add("mapping", name, "restored", "restored earlier, and enabled since")
@@ -85,13 +96,13 @@ class MappingRestore:
 
     def _translated(self, former: EventSourceMapping) -> EventSourceMapping:
         """Return the mapping to store. It keeps its UUID, unless this cluster still has it for the former stream."""
-        records, text = self._rows.topology.records, self._translation.apply(msgspec.json.encode(former).decode())
+        records = self._rows.topology.records
+        text = self._translation.apply(msgspec.json.encode(former).decode())
         new = replace(msgspec.json.decode(text, type=EventSourceMapping), enabled=False)
-        derived, holder = (
-            str(uuid.uuid5(uuid.NAMESPACE_OID, new.uuid + new.stream_arn)),
-            MAPPINGS.get(records, new.uuid),
-        )
-        if MAPPINGS.get(records, derived) or (holder is not None and holder.stream_arn != new.stream_arn):
+        derived = str(uuid.uuid5(uuid.NAMESPACE_OID, new.uuid + new.stream_arn))  # the same in every run
+        holder = MAPPINGS.get(records, new.uuid)
+        is_uuid_taken = holder is not None and holder.stream_arn != new.stream_arn
+        if MAPPINGS.get(records, derived) or is_uuid_taken:
             self._translation.ids[new.uuid] = derived
             return replace(new, uuid=derived)
         return new

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 _ARN_START: Final = re.compile(r"(arn:aws:(?!kms:)[a-z0-9-]+):([a-z0-9-]+):([0-9]{12}):")
-"""A table keeps its KMS key, so the ARNs of keys stay."""
+"""Matches an ARN's service, region and account. A table keeps its KMS key, so the ARNs of keys stay."""
 _STREAM: Final = re.compile(r"(?<=:table/)([\w.-]+)/stream/([0-9]{4}-[0-9-]{5}T[0-9:]{8}\.[0-9]{3})")
 _UUID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
@@ -21,7 +21,10 @@ class Place(NamedTuple):
 
 @dataclass
 class Translation:
-    """`labels` has the new streams' labels by table name and former label, and `ids` the new UUIDs by former ones."""
+    """The identifiers that differ between the backed-up cluster (`former`) and the restored one (`present`).
+
+    `labels` has the new streams' labels by table name and former label, and `ids` the new UUIDs by former ones.
+    """
 
     former: Place
     present: Place
@@ -35,10 +38,20 @@ class Translation:
 
     def apply_to_streams(self, text: str) -> str:
         """Return the text with only the labels of the former streams replaced."""
-        return _STREAM.sub(lambda found: f"{found[1]}/stream/{self.labels.get((found[1], found[2]), found[2])}", text)
+        return _STREAM.sub(self._relabelled, text)
+
+    def _relabelled(self, found: re.Match[str]) -> str:
+        """Return the replacement for a match of `_STREAM`."""
+        table, label = found.groups()
+        new_label = self.labels.get((table, label), label)
+        return f"{table}/stream/{new_label}"
 
     def _moved(self, found: re.Match[str]) -> str:
-        return ":".join((found[1], *self.present, "")) if (found[2], found[3]) == self.former else found[0]
+        """Return the replacement for a match of `_ARN_START`."""
+        prefix, region, account_id = found.groups()
+        if (region, account_id) != self.former:
+            return found[0]
+        return ":".join((prefix, *self.present, ""))
 
 
 def streams_in(text: str) -> list[tuple[str, str]]:

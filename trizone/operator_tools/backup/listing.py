@@ -25,7 +25,7 @@ class RestoreEntry(msgspec.Struct, frozen=True):
 
 
 class RestoreListing(NamedTuple):
-    """Collects the `entries`, and reports each as it is added."""
+    """The outcomes of a restore so far. Each is reported to `on_progress` as it is added."""
 
     on_progress: ProgressCallback
     entries: list[RestoreEntry]
@@ -33,7 +33,8 @@ class RestoreListing(NamedTuple):
     def add(self, kind: Kind, name: str, state: State, detail: str, command: str = "") -> None:
         """Add an entry, and report it as a step."""
         self.entries.append(RestoreEntry(kind, name, state, detail, command))
-        self.on_progress(ProgressEvent("step", f"{'' if kind == 'table' else f'{kind} '}{name}: {detail}"))
+        subject = name if kind == "table" else f"{kind} {name}"
+        self.on_progress(ProgressEvent("step", f"{subject}: {detail}"))
         if command:
             self.on_progress(ProgressEvent("step", f"  {command}"))
 
@@ -43,7 +44,7 @@ class RestoreListing(NamedTuple):
 
 
 class AwsCommands(NamedTuple):
-    """Writes commands of the AWS CLI. Each names the cluster, so that pasting it never reaches AWS."""
+    """A formatter of AWS CLI commands. Each names the cluster, so that pasting it never reaches AWS."""
 
     endpoint: str
     region: str

@@ -1,4 +1,12 @@
-"""Fills a cluster from another one's folder in the archive. It checks everything first, and can be run again."""
+"""Runs `trizone cluster restore`: fills this cluster from the archive of a former one.
+
+The source is a copy of the former catalog: a named cluster backup, or the *latest state* that its auto-admin kept
+current. A cluster's *root* is its folder in the archive. Throughout, `at` is the requested time in milliseconds, or
+None for the latest, and `now` is the cluster's time in seconds.
+
+Everything is checked before anything changes. Each table is then loaded by a job, which this module starts and polls.
+A repeated restore continues where the last one stopped.
+"""
 
 from __future__ import annotations
 
@@ -115,12 +123,22 @@ async def restore_cluster(
 async def _restore(
     client: ClusterClient, admin: AdminConnection, store: ObjectStore, options: RestoreOptions, listing: RestoreListing
 ) -> RestoreResult:
-    name, at, settings = options.name, options.time_ms, client.router_settings
+    """Find the source, check and plan the restore, and carry it out."""
+    name = options.name
+    at = options.time_ms
+    settings = client.router_settings
     await checked_client(admin, store)
-    topology, unlock = await admin.topology(), unlock_with(settings, SystemClock(), SystemRandom())
+    topology = await admin.topology()
+    unlock = unlock_with(settings, SystemClock(), SystemRandom())
     own = own_root(topology)
-    entry = await (find_entry(store, name, own) if name else _only_former_cluster(store, own, settings.archive))
-    copy, backups = entry.readable(), await backups_of(store, entry.readable())
+
+    # Read the source.
+    if name:
+        entry = await find_entry(store, name, own)
+    else:
+        entry = await _only_former_cluster(store, own, settings.archive)
+    copy = entry.readable()
+    backups = await backups_of(store, copy)
     if at is not None and not entry.is_latest:
         raise CommandError(f"The backup {name} has only its own time: leave out the name or --time.")
     users = reencrypted(copy.users, settings, options.key_file, listing, without_keys=options.without_keys)
@@ -134,25 +152,35 @@ async def _restore(
             "templates with --adopt-tables"
         )
     present = Place(settings.region, settings.account_id)
-    translation = Translation(former := await _former_place(store, copy, stacks, present), present)
+    former = await _former_place(store, copy, stacks, present)
+    translation = Translation(former, present)
     if former.region != present.region:
         listing.warn(
             f"the former cluster was in {former.region}, and this one is in {present.region}: correct the ARNs in its "
             "users' policies"
         )
+
+    # Plan each table that no earlier run has restored.
     definitions = _definitions(entry, at, topology, translation, now)
-    plans, earlier = [], {}
+    plans = []
+    earlier = {}  # by table name: why a previous run restored it to an earlier time
     for table in tables:
-        if _is_needed(topology, definition := definitions[table.name]):
+        definition = definitions[table.name]
+        if _is_needed(topology, definition):
             history = TablePast(store, copy.root, table, backups, at, now) if entry.is_latest else None
-            key = copy.table_backups.get(table.name, "")
-            choice = await (history.choose(read_data=False) if history else backup_choice(store, copy.backups[key]))
+            if history:
+                choice = await history.choose(read_data=False)
+            else:
+                key = copy.table_backups.get(table.name, "")
+                choice = await backup_choice(store, copy.backups[key])
             plans.append(_Plan(definition, choice, None if at else history, insights_by_name(table)))
         elif fallback := FALLBACKS.get(topology.records, definition.table_id):
             earlier[table.name] = fallback
         if entry.is_latest and (warning := await newer_objects(store, copy.root, table, at)):
             listing.warn(warning)
     plans = await _check_keys(store, plans, unlock, has_begun=len(plans) < len(tables))
+
+    # All checks have passed: change the cluster.
     await add_users(admin, users, translation, {plan.definition.name for plan in plans}, listing)
     await _add_backups(admin, store, backups, own, listing)
     if copy.root not in ("", own):
@@ -173,7 +201,8 @@ def _definitions(
 
     Each run of one restore gives a table the same id, by which it recognises the work of the runs before it.
     """
-    tables, moment = entry.readable().tables, "" if at is None else f"/{at}"
+    tables = entry.readable().tables
+    moment = "" if at is None else f"/{at}"
     for table in tables:
         translation.ids[table.table_id] = str(uuid.uuid5(uuid.NAMESPACE_OID, f"{entry.name}/{table.table_id}{moment}"))
     began = _begin_times(topology, translation.ids, now)
@@ -190,7 +219,8 @@ async def _add_feeds(
     client: ClusterClient, rows: RelayedRows, copy: CatalogCopy, translation: Translation, listing: RestoreListing
 ) -> None:
     """Add the disabled mappings, and list them with the Kinesis destinations and the replicas."""
-    endpoint, restored = "URL", {}
+    endpoint = "URL"  # the placeholder in printed commands, if no router answers
+    restored = {}
     if copy.mappings or any(each.destination or each.replicas for each in copy.tables):
         with contextlib.suppress(ClientError):
             endpoint = str(await asyncio.to_thread(client.endpoint))
@@ -217,6 +247,7 @@ async def _add_stacks(
     now: float,
     listing: RestoreListing,
 ) -> None:
+    """Restore the stacks, and list those that fail. `unreadable` has the reason by stack name."""
     if not rows.topology.enabled(Feature.STACK_BACKUPS):
         unreadable = unreadable | {each.name: _NOT_UPGRADED for each in stacks}
     elif stacks:
@@ -230,12 +261,17 @@ async def _check_keys(store: ObjectStore, plans: list[_Plan], unlock: Unlock, *,
 
     Raises CommandError if no key works, because the key service may then be the wrong one.
     """
-    any_works, refused = has_begun, dict[str, Choice]()
-    for definition, (source, _), *_rest in plans:
+    any_works = has_begun  # an earlier run has restored a table
+    refused: dict[str, Choice] = {}
+    for plan in plans:
+        definition = plan.definition
+        source = plan.choice.source
         if source is not None:
             folder = TableFolder(store, source.root, source.table, unlock)
             try:
-                any_works |= await folder.cipher((await folder.contents(source)).keys) is not None
+                keys = (await folder.contents(source)).keys
+                if await folder.cipher(keys) is not None:
+                    any_works = True
             except (NoKeyServiceError, KeyUnavailableError) as error:
                 raise CommandError(f"Nothing was restored. Table {definition.name}: {error}", code=1) from None
             except ArchiveKeyError as error:
@@ -262,11 +298,15 @@ async def _former_place(store: ObjectStore, copy: CatalogCopy, stacks: list[Stac
     """Return where the copy was made. Older ones name no region, or only in their cluster's latest state."""
     if arns := [each.id for each in stacks] + [each.stream_arn for each in copy.mappings]:
         return place_of(arns[0])
-    region = copy.region or ((await latest_state(store, copy.root)).copy or copy).region
+    region = copy.region
+    if not region:
+        latest = await latest_state(store, copy.root)
+        region = (latest.copy or copy).region
     return present._replace(region=region or present.region)
 
 
 async def _only_former_cluster(store: ObjectStore, own: str, location: str) -> CatalogFile:
+    """Return the latest state of the only other cluster in the archive. Raises CommandError unless there is one."""
     others = [each for each in await latest_states(store) if each.root != own]
     others = others or [each for each in await latest_states(store, search=True) if each.root != own]
     if len(others) != 1:
@@ -285,7 +325,9 @@ def _tables_at(copy: CatalogCopy, at: int | None, now: float, listing: RestoreLi
     tables = [table for table in copy.tables if at is None or not at < table.created * 1000 <= horizon]
     if copy.tables and not tables:
         raise CommandError("Every table was created after that time; nothing was restored.", code=1)
-    for table in copy.tables if len(tables) < len(copy.tables) else ():
+    if len(tables) == len(copy.tables):
+        return tables
+    for table in copy.tables:
         if table not in tables:
             listing.add("table", table.name, "left out", "left out, because it was created after that time")
     return tables
@@ -293,7 +335,8 @@ def _tables_at(copy: CatalogCopy, at: int | None, now: float, listing: RestoreLi
 
 def _is_needed(topology: Topology, definition: Table) -> bool:
     """Return False if an earlier run has restored the table. Raises CommandError if another table has its name."""
-    existing = topology.table_named(name := definition.name)
+    name = definition.name
+    existing = topology.table_named(name)
     if existing is not None and existing.table_id != definition.table_id:
         raise CommandError(
             f"This cluster already has a table {name}; nothing was restored. Restore into a second, empty cluster "
@@ -306,8 +349,10 @@ def _is_needed(topology: Topology, definition: Table) -> bool:
 def _begin_times(topology: Topology, ids: dict[str, str], now: float) -> dict[str, float]:
     """Return when each table's restore began or begins, by its former id. That time is also its stream's label."""
     times = {record.table.table_id: record.table.created for record in topology.tables.values()}
-    running = (job for job in JOBS.all(topology.records).values() if job.running and job.kind == RESTORE)
-    times |= {each.table_id: each.created for each in (job.details(Restore).definition for job in running)}
+    for job in JOBS.all(topology.records).values():
+        if job.running and job.kind == RESTORE:
+            definition = job.details(Restore).definition
+            times[definition.table_id] = definition.created
     return {former: times.get(new, now) for former, new in ids.items()}
 
 
@@ -320,6 +365,7 @@ def _definition(table: Table, began: float, translation: Translation) -> Table:
             {stream.label: replace(kept, resource_policy=translation.apply(kept.resource_policy))} if kept else {}
         )
         new = replace(new, streams=(stream,), stream_attachments=attached)
+    # Keep only the auto scaling settings of the table's own region, under that region's new name.
     regions = {"": "", translation.former.region: translation.present.region}
     own = (each for each in table.scaling if each.dimension.region in regions)
     return replace(
@@ -355,12 +401,14 @@ def _unless_stored(new: T, stored: T | None) -> T:
 
 
 def _unless_started(new: Job, stored: Job | None) -> Job:
+    """Return the job to store: `new`, unless a job is running or `new` was stored already."""
     return stored if stored is not None and (stored.running or stored.started == new.started) else new
 
 
 async def _run_jobs(admin: AdminConnection, plans: list[_Plan], before: Topology, listing: RestoreListing) -> None:
     """Restore the tables, some at a time, and list their outcomes. A job that ran `before` keeps its source."""
-    jobs, by_job = JOBS.all(before.records), {restore_job_id(plan.definition.table_id): plan for plan in plans}
+    jobs = JOBS.all(before.records)
+    by_job = {restore_job_id(plan.definition.table_id): plan for plan in plans}
     running = {key: plan for key, plan in by_job.items() if key in jobs and jobs[key].running}
     waiting = [plan for key, plan in by_job.items() if key not in running]
     while waiting or running:
@@ -369,9 +417,11 @@ async def _run_jobs(admin: AdminConnection, plans: list[_Plan], before: Topology
             if plan.choice.source is None:
                 listing.add("table", plan.definition.name, "failed", f"not restored, because {plan.choice.problem}")
             else:
-                running[await _start_job(admin, plan, plan.choice.source)] = plan
+                job_id = await _start_job(admin, plan, plan.choice.source)
+                running[job_id] = plan
         await asyncio.sleep(POLL_INTERVAL_S)
-        jobs = JOBS.all(records := (await admin.topology()).records)
+        records = (await admin.topology()).records
+        jobs = JOBS.all(records)
         for key in [key for key in running if not jobs[key].running]:
             plan = running.pop(key)
             if (earlier := await _fallback(plan, jobs[key])) is not None:
@@ -383,14 +433,16 @@ async def _run_jobs(admin: AdminConnection, plans: list[_Plan], before: Topology
 
 async def _start_job(admin: AdminConnection, plan: _Plan, source: ArchivedPeriod) -> str:
     """Start a table's job and return its id. The catalog keeps any damage, so a repeated restore reports it too."""
-    definition, damage = plan.definition, plan.choice.problem
+    definition = plan.definition
+    damage = plan.choice.problem
     if damage:
         text = f"restored as of {exact_time(source.calendar_time)}, its last intact time, because {damage}"
         await admin.records.change(FALLBACKS, definition.table_id, lambda _: text)
     summary: dict[str, str | float | bool] = {"RestoreDateTime": source.calendar_time / 1000, "RestoreInProgress": True}
     restore = Restore(source, definition, summary, insights=plan.insights)
     new = Job(RESTORE, 0, definition.name, await cluster_time(admin)).with_details(restore)
-    job = await admin.records.change(JOBS, key := restore_job_id(definition.table_id), partial(_unless_started, new))
+    key = restore_job_id(definition.table_id)
+    job = await admin.records.change(JOBS, key, partial(_unless_started, new))
     if not damage and job is not None and job.started == new.started:
         await admin.records.change(FALLBACKS, definition.table_id, lambda _: None)
     return key

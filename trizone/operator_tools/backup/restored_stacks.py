@@ -1,7 +1,7 @@
 """Turns a stack of a cluster backup into one of the restored cluster, and finds what deploying it would change. Pure.
 
-A stack's records say what its last operation has brought about. A restore therefore translates them as it translates
-the resources, and leaves them alone where it disables or omits something: like any change outside a stack, that stays
+A CloudFormation stack records its resources as its last operation left them. A restore gives those records the new ids
+and ARNs. It does not update them where it disables or omits something, such as a mapping: that is drift, which stays
 until the template changes the property.
 """
 
@@ -33,11 +33,14 @@ class Redeployment(NamedTuple):
 
 def restored_stack(stack: Stack, translate: Callable[[str], str], regions: tuple[str, str], now: float) -> Stack:
     """Return the stack with new ids and ARNs, and without a running operation. `regions` are the former and the new."""
+    # Translate the whole record as JSON text, except for the user's template.
     text = msgspec.json.encode(replace(stack, input=replace(stack.input, template=""))).decode()
     new = msgspec.json.decode(translate(text), type=Stack)
-    new.input.template, new.revision = stack.input.template, ""
-    if regions[0] != regions[1]:
-        _change_region(new, *regions)
+    new.input.template = stack.input.template
+    new.revision = ""
+    former_region, present_region = regions
+    if former_region != present_region:
+        _change_region(new, former_region, present_region)
     if new.is_busy:
         new.interrupt(now, UNFINISHED)
     return new
@@ -48,12 +51,16 @@ def _change_region(stack: Stack, former: str, present: str) -> None:
     swapped = {former: present, present: former}
 
     def is_elsewhere(resource: StackResource) -> bool:
+        """Return False for a replica in the present region, which is now the table itself."""
         return resource.type != REPLICA or resource.definition["Region"] != present
+
+    def swap_in_key(key: str) -> str:
+        prefix, slash, region = key.rpartition("/")
+        return prefix + slash + swapped.get(region, region)
 
     def swap(definition: Definition) -> None:
         for member in {"Replicas", "Scaling"} & definition.keys():  # their keys end with a region
-            entries = ((*key.rpartition("/"), value) for key, value in definition[member].items())
-            definition[member] = {head + slash + swapped.get(end, end): value for head, slash, end, value in entries}
+            definition[member] = {swap_in_key(key): value for key, value in definition[member].items()}
         if WITNESSES in definition:
             definition[WITNESSES] = [swapped.get(each, each) for each in definition[WITNESSES]]
 
@@ -74,7 +81,9 @@ def redeployment(stack: Stack, site: Site, exports: Mapping[str, str]) -> Redepl
     if stack.status not in SETTLED:
         return Redeployment([])
     scope = StackScope(stack.name, site.region, site.account_id, stack.id)
-    changes, resources, keeps_tables = [], dict[str, StackResource](), True
+    changes = []
+    resources: dict[str, StackResource] = {}
+    keeps_tables = True
     try:
         template = StackTemplate(
             parse(stack.input.template), scope, stack.input.parameters, exports.get, site.local_tables(stack)

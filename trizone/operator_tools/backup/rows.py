@@ -16,15 +16,19 @@ from trizone.dynamo.errors import ApiError
 
 
 class RelayedRows:
-    """A `RowContext` for the command line, which is its own catalog and executor. All methods raise ApiError.
+    """An adapter that lets backup and restore reuse the routers' code for internal tables, by relaying its calls.
 
-    It needs the feature level STACK_BACKUPS.
+    That code takes a `RowContext`, which has a `catalog` (`topology`, `refresh`) and an `executor` (`call`,
+    `call_all`). This object is all three. It needs the feature level STACK_BACKUPS. All methods raise ApiError.
     """
 
     def __init__(self, admin: AdminConnection, topology: Topology) -> None:
-        self._admin, self.topology = admin, topology
-        self.catalog = self.executor = self
-        self.clock, self.random = SystemClock(), admin.random
+        self._admin = admin
+        self.topology = topology
+        self.catalog = self
+        self.executor = self
+        self.clock = SystemClock()
+        self.random = admin.random
         self.changes = CatalogChanges(admin.client, admin.cluster_id, lambda _epoch, _version: self.refresh())
 
     async def refresh(self) -> None:
@@ -34,11 +38,13 @@ class RelayedRows:
     async def call(self, call: Call) -> storage_pb2.Reply:
         """Return the partition's reply to a query or a put."""
         request = storage_pb2.Request(table=call.table.id, operation_id=call.operation_id)
-        getattr(request, BY_TYPE[type(call.operation)].field).CopyFrom(call.operation)
+        operation_field = BY_TYPE[type(call.operation)].field
+        getattr(request, operation_field).CopyFrom(call.operation)
         relayed = admin_pb2.RowsRequest(
             cluster_id=self._admin.cluster_id, key=call.key, request=request.SerializeToString()
         )
-        raise_for_error(reply := await self._admin.call("Admin/Rows", relayed, admin_pb2.RowsReply))
+        reply = await self._admin.call("Admin/Rows", relayed, admin_pb2.RowsReply)
+        raise_for_error(reply)
         return storage_pb2.Reply.FromString(reply.reply)
 
     async def call_all(self, calls: Sequence[Call]) -> list[storage_pb2.Reply | ApiError]:

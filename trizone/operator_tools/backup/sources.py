@@ -1,4 +1,11 @@
-"""Chooses the moment at which a cluster restore brings back each table. Everything raises the store's errors."""
+"""Chooses the moment at which a cluster restore brings back each table. Everything raises the store's errors.
+
+A table can come from one of its backups or from its point-in-time recovery window. A *manifest* lists the objects of
+that window. If objects are damaged or missing, the last intact moment before them is chosen. A cluster's *latest state*
+is the current copy of its catalog, and its `root` is its folder in the archive.
+
+Moments are *archive times*: milliseconds that never fall, even if the calendar is set back. 0 means none.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +26,14 @@ from trizone.dynamo.table import Table
 from trizone.toolkit.terminal.text import counted
 
 NOTHING: Final = "the archive has no intact backup or recovery window of it"
+_DAMAGED_OBJECTS_NAMED: Final = 3
 
 
 class Choice(NamedTuple):
-    """Without a `source`, `problem` says why. With one, it names the damage that rules out a later moment."""
+    """The archived data from which to restore a table.
+
+    Without a `source`, `problem` says why. With one, it names any damage that rules out a later moment.
+    """
 
     source: ArchivedPeriod | None
     problem: str = ""
@@ -32,6 +43,7 @@ async def backups_of(store: ObjectStore, copy: CatalogCopy) -> dict[str, Backup]
     """Return the copy's backups that are not deleted. A latest state also gets those that were finished after it."""
     backups = dict(copy.backups)
     tables = {(backup.source.root, backup.source.table) for backup in backups.values() if backup.source}
+    # Only a latest state, which has no `table_backups`, has tables that may have been backed up since.
     live = {(copy.root, table.id) for table in copy.tables if not copy.table_backups}
     stored = {
         key: backup_name(key, backup.source.period.last) for key, backup in backups.items() if backup.source is not None
@@ -40,7 +52,10 @@ async def backups_of(store: ObjectStore, copy: CatalogCopy) -> dict[str, Backup]
     for root, table in sorted(tables | live):
         folder = TableFolder(store, root, table)
         deleted |= {each.name for each in await folder.retirements()}
-        for name in set(await folder.backup_names()) - set(stored.values()) if (root, table) in live else ():
+        if (root, table) not in live:
+            continue
+        unlisted = set(await folder.backup_names()) - set(stored.values())
+        for name in unlisted:
             with contextlib.suppress(ArchiveDamagedError):
                 found = await folder.backup(name)
                 backups[found.id] = found.backup
@@ -77,7 +92,11 @@ async def newer_objects(store: ObjectStore, root: str, table: Table, time: int |
 
 
 class TablePast:
-    """One table in a cluster's latest state. With a `time`, damage is no reason to take an earlier moment."""
+    """The backups and the recovery window of one table in a cluster's latest state.
+
+    `time` is the requested calendar time in milliseconds, or None for the latest. Only with None does damage lead to an
+    earlier moment. `now`, in seconds, serves to detect an archive that ends in the future.
+    """
 
     def __init__(
         self,
@@ -88,7 +107,6 @@ class TablePast:
         time: int | None,
         now: float = 0.0,
     ) -> None:
-        """`time` is in the calendar's milliseconds. `now` lets it notice an archive that ends in the future."""
         self._folder = TableFolder(store, root, table.id)
         self._table = table
         self._time = time
@@ -115,12 +133,16 @@ class TablePast:
         """Choose the last moment up to an archive time."""
         moments = list(map(_moment, self._backups))
         found, periods = await check.periods(Period(0, limit), last_only=True)
-        manifest, has_recovery = found.manifest, bool(self._table.recovery_days)
+        manifest = found.manifest
+        has_recovery = bool(self._table.recovery_days)
+        # `wanted` is the last moment that the archive claims to hold, and `source` the last that is intact.
         held = [min(each.until, manifest.latest, limit) for each in manifest.snapshots if each.first <= limit]
         wanted = max([*held, *(each for each in moments if each <= limit)], default=0)
-        source = await self._last_intact(check, manifest, periods[-1].last if periods else 0, limit)
+        in_window = periods[-1].last if periods else 0
+        source = await self._last_intact(check, manifest, in_window, limit)
         if has_recovery and not (found.name or found.damaged):
             check.damage[self._folder.manifests] = MISSING
+        # A damaged or missing manifest may have listed later changes.
         may_hold_more = has_recovery and (found.damaged or not found.name) and manifest.latest < limit
         if source is None:
             first = min([*moments, *(each.first for each in manifest.snapshots if has_recovery)], default=0)
@@ -137,6 +159,7 @@ class TablePast:
     async def _last_intact(
         self, check: TableCheck, manifest: TableManifest, in_window: int, limit: int
     ) -> ArchivedPeriod | None:
+        """Return the newest intact backup up to `limit`, unless the window's last intact moment is later."""
         for source in self._backups:
             if in_window <= _moment(source) <= limit:
                 folder = TableFolder(self._folder.store, source.root, source.table)
@@ -153,4 +176,6 @@ def _moment(source: ArchivedPeriod) -> int:
 
 
 def _cause(check: TableCheck) -> str:
-    return ", ".join(f"{key} is {what}" for key, what in list(check.damage.items())[:3])
+    """Describe the first few damaged objects, or return "" if there are none."""
+    damage = list(check.damage.items())[:_DAMAGED_OBJECTS_NAMED]
+    return ", ".join(f"{key} is {what}" for key, what in damage)

@@ -30,23 +30,28 @@ from trizone.toolkit.terminal.text import counted
 
 async def copy_stacks(rows: RelayedRows, unlock: Unlock) -> dict[str, StackCopy]:
     """Return all stacks by name, encrypted if their table is. Raises ApiError and ArchiveKeyError."""
-    plain, table = {each.name: each async for each in stack_rows(rows)}, rows.topology.internal_table(STACKS)
-    if not plain or table is None or (keys := table.encryption) is None:
+    plain = {each.name: each async for each in stack_rows(rows)}
+    table = rows.topology.internal_table(STACKS)
+    if not plain or table is None or table.encryption is None:
         return plain
+    keys = table.encryption
     cipher = await unlock(keys)
     return {name: each.sealed(keys, cipher) for name, each in plain.items()}
 
 
 async def read_stacks(store: ObjectStore, copy: CatalogCopy, unlock: Unlock) -> tuple[list[Stack], dict[str, str]]:
     """Return the copy's stacks, oldest first, and by name why each of the others cannot be read."""
-    stacks, problems, ciphers = [], {}, dict[str, TableCipher]()
+    stacks = []
+    problems = {}
+    ciphers: dict[str, TableCipher] = {}  # so that each key is unlocked only once
     for name in copy.stacks:
         try:
             found = copy.stack_copies.get(name) or await read_stack(store, copy.root, name)
             if found.keys is not None:
-                if (wrapping := repr(found.keys)) not in ciphers:
-                    ciphers[wrapping] = await unlock(found.keys)
-                found = found.opened(ciphers[wrapping])
+                cache_key = repr(found.keys)
+                if cache_key not in ciphers:
+                    ciphers[cache_key] = await unlock(found.keys)
+                found = found.opened(ciphers[cache_key])
             stacks.append(unpack(found.body, Stack))
         except ArchiveDamagedError as error:
             problems[name] = f"{error.name} is damaged or missing"
@@ -58,14 +63,16 @@ async def read_stacks(store: ObjectStore, copy: CatalogCopy, unlock: Unlock) -> 
 
 
 class StackRestore:
-    """Adds stacks once their tables and mappings are there. All methods raise ApiError if an outcome is unknown.
+    """The last step of a restore, which adds the stacks. All methods raise ApiError if an outcome is unknown.
 
     A stack of the same name is replaced only if it is the same stack after the same operation. So a repeated restore
     gives it the tables that were missing, and never undoes a deployment.
     """
 
     def __init__(self, rows: RelayedRows, translation: Translation, listing: RestoreListing) -> None:
-        self._rows, self._translation, self._listing = rows, translation, listing
+        self._rows = rows
+        self._translation = translation
+        self._listing = listing
         self._store = StackStore(rows)
         self._stacks: dict[str, Stack] = {}  # those of this cluster, by name
 
@@ -98,15 +105,20 @@ class StackRestore:
             )
 
     async def _add(self, stack: Stack, own: Stack | None, exports: Mapping[str, str], *, was_busy: bool) -> None:
+        """Store one stack and list the outcome. `own` is this cluster's stack of the same name, which it replaces."""
         site = self._site(stack)
         changes, outputs = redeployment(stack, site, exports)
-        stack.outputs = stack.outputs if outputs is None else outputs
+        if outputs is not None:
+            stack.outputs = outputs
         if own is not None:
-            stack.revision, stack.is_protected = own.revision, own.is_protected
-        if reason := self._conflict(stack) or await self._save(stack):
+            stack.revision = own.revision
+            stack.is_protected = own.is_protected
+        reason = self._conflict(stack) or await self._save(stack)
+        if reason:
             self._listing.add("stack", stack.name, "failed", stack.input.hide(f"not restored: {reason}"))
             return
-        self._stacks[stack.name], owned = stack, self._owned(stack)
+        self._stacks[stack.name] = stack
+        owned = self._owned(stack)
         detail = f"restored with {counted(len(owned), 'table')}"
         if missing := [each.logical_id for each in tables_of(stack) if each.is_created and each.fixed_id not in owned]:
             detail += f", and without {', '.join(missing)}"
@@ -119,7 +131,8 @@ class StackRestore:
 
     def _conflict(self, stack: Stack) -> str:
         """Return why this cluster's other stacks rule it out, or ""."""
-        others, owned = [each for each in self._stacks.values() if each.name != stack.name], self._owned(stack)
+        others = [each for each in self._stacks.values() if each.name != stack.name]
+        owned = self._owned(stack)
         if len(others) >= STACKS_MAX:
             return f"A region may have {STACKS_MAX} stacks"
         for other in others:
@@ -143,9 +156,18 @@ class StackRestore:
         return {each.table_id: stack.input.hide_in_value(each.name) for each in tables if each is not None}
 
     def _site(self, stack: Stack) -> Site:
-        """Return the site on which to compare definitions, which asks for no other region and no dry run."""
-        place, topology = self._translation.present, self._rows.topology
-        return Site(topology, *place, (), False, lambda _name, _request, table: table, stack.name, stack.input.tags)
+        """Return a view of this cluster that suffices to compare definitions: without other regions or dry runs."""
+        place = self._translation.present
+        return Site(
+            topology=self._rows.topology,
+            region=place.region,
+            account_id=place.account_id,
+            regions=(),
+            has_kinesis=False,
+            dry_run=lambda _name, _request, table: table,
+            stack_name=stack.name,
+            tags=stack.input.tags,
+        )
 
 
 def _is_unchanged(own: Stack, backed_up: Stack) -> bool:

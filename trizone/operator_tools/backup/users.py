@@ -1,4 +1,8 @@
-"""Restores a cluster's users, with their access keys and policies."""
+"""Restores a cluster's users, with their access keys and policies.
+
+Secret keys are encrypted with a cluster's key file, so they are encrypted again for the new cluster. A restored table
+gets a new stream, so the stream ARNs in policies are translated.
+"""
 
 from __future__ import annotations
 
@@ -47,12 +51,11 @@ def reencrypted(
     except SecretError as error:
         raise CommandError(str(error)) from None
     new = keyring_at(key_file_of(settings, None), random)
-    return [
-        replace(
-            user, keys=tuple(replace(key, secret=new.encrypt(secrets[key.id], key.id, random)) for key in user.keys)
-        )
-        for user in users
-    ]
+    restored = []
+    for user in users:
+        keys = tuple(replace(key, secret=new.encrypt(secrets[key.id], key.id, random)) for key in user.keys)
+        restored.append(replace(user, keys=keys))
+    return restored
 
 
 async def add_users(
@@ -64,22 +67,29 @@ async def add_users(
 ) -> None:
     """Add the users that the cluster lacks, with policies that name the new streams instead of the former ones.
 
-    A user of an earlier run may name the streams that it had planned for the `pending` tables, and is corrected.
+    `pending` names the tables that are not restored yet. An interrupted run may have added users whose policies name
+    streams that it never created for those tables. Such policies are corrected.
     """
     topology = await admin.topology()
     labels = {name: label for (name, _), label in translation.labels.items() if name in pending}
     for user in users:
         if (stored := topology.users.get(user.id)) is None:
-            await _put(admin, _translated(user, translation), 0)
+            await _put(admin, _translated(user, translation), version=0)
         elif stored.user.created != user.created:
             listing.add("user", user.name, "kept", "not restored, because this cluster has its own")
-        elif (corrected := _without_lost_streams(stored.user, labels, topology, translation)) != stored.user:
-            await _put(admin, corrected, stored.version)
+        else:
+            corrected = _without_lost_streams(stored.user, labels, topology, translation)
+            if corrected != stored.user:
+                await _put(admin, corrected, stored.version)
 
 
 def _without_lost_streams(user: User, labels: dict[str, str], topology: Topology, translation: Translation) -> User:
-    named = (each for policy in user.policies.values() for each in streams_in(policy))
-    lost = {each: labels[each[0]] for each in named if each[0] in labels and stream_owner(topology, *each) is None}
+    """Return the user with each stream that does not exist replaced by its table's new one, which `labels` has."""
+    lost = {}
+    for policy in user.policies.values():
+        for table, label in streams_in(policy):
+            if table in labels and stream_owner(topology, table, label) is None:
+                lost[table, label] = labels[table]
     return _translated(user, Translation(translation.former, translation.present, lost))
 
 

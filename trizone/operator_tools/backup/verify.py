@@ -1,4 +1,12 @@
-"""Checks what an archive can restore: one cluster's part of it, or all of it."""
+"""Checks what an archive can restore: one cluster's part of it, or all of it.
+
+Each cluster has a folder in the archive, its `root`. The report has a `Finding` for each of these:
+
+    backup          a backup of one table
+    window          a table's point-in-time recovery window
+    cluster backup  a named copy of the catalog, with a backup of each table
+    latest state    the copy of the catalog that a cluster keeps current
+"""
 
 from __future__ import annotations
 
@@ -58,9 +66,10 @@ class Finding:
 
 @dataclass
 class Report:
-    """`damage` says what is wrong with each key. `warnings` are signs of damage that a healthy archive can have too.
+    """The result of a check.
 
-    `key_problems` say why keys that restores need cannot be used.
+    `damage` says what is wrong with each object. `warnings` are signs of damage that a healthy archive can have too.
+    `key_problems` say why encryption keys that restores need cannot be used.
     """
 
     findings: list[Finding] = field(default_factory=list)
@@ -128,21 +137,24 @@ class ArchiveCheck:
         self._on_progress = on_progress
         self._checks: dict[tuple[str, int], TableCheck] = {}
         self._report = Report()
-        self._total = self._bytes = 0
+        self._total = 0  # the expected number of findings
+        self._bytes = 0
 
     async def verify(self, cluster: CatalogCopy | None = None) -> Report:
-        """Check the backups and windows of a running cluster's catalog, or else those of every history."""
-        store, named = self._store, await cluster_backups(self._store)
+        """Check the backups and windows of a running cluster's catalog, or else those of every cluster."""
+        store = self._store
+        named = await cluster_backups(store)
         if cluster is None:
             states = await latest_states(store, search=True)
             catalogs = [(each.copy or await self._stand_in(each.root)) for each in states]
             backups = [await backups_of(store, each) for each in catalogs]
         else:
             states = [await latest_state(store, cluster.root)] if cluster.root else []
-            catalogs, backups = [cluster], [cluster.backups]
+            catalogs = [cluster]
+            backups = [cluster.backups]
             named = [each for each in named if each.root in ("", cluster.root)]
         windows = [[table for table in each.tables if table.recovery_days] for each in catalogs]
-        self._total = sum(map(len, (*backups, *windows, states, named)))
+        self._total = sum(map(len, backups)) + sum(map(len, windows)) + len(states) + len(named)
         for catalog, its_backups, tables in zip(catalogs, backups, windows, strict=True):
             for key, backup in sorted(its_backups.items()):
                 self._add(await self._backup(catalog.root, key, backup))
@@ -151,7 +163,8 @@ class ArchiveCheck:
                 if cluster is None and (warning := await newer_objects(store, catalog.root, table)):
                     self._report.warnings.append(warning)
         for entry in named:
-            self._add(await self._cluster_backup(entry, {each.name for found in backups for each in found.values()}))
+            backup_names = {each.name for found in backups for each in found.values()}
+            self._add(await self._cluster_backup(entry, backup_names))
         for entry in states:
             self._add(await self._latest_state(entry, is_running=cluster is not None))
         for check in self._checks.values():
@@ -166,12 +179,14 @@ class ArchiveCheck:
             try:
                 await self._unlock(keys)
             except NoKeyServiceError as error:
-                if (text := f"a key was not tried. {error}") not in self._report.warnings:
+                text = f"a key was not tried. {error}"
+                if text not in self._report.warnings:
                     self._report.warnings.append(text)
             except ArchiveKeyError as error:
                 self._report.key_problems.append(f"{place}: {error}")
 
     def _add(self, finding: Finding | None) -> None:
+        """Add a finding to the report. None means that there was nothing to check."""
         if finding is None:
             self._total -= 1
         else:
@@ -179,12 +194,15 @@ class ArchiveCheck:
         self._advance(0)
 
     def _advance(self, size: int) -> None:
+        """Count `size` more bytes as checked, and report the progress."""
         self._bytes += size
-        done, total = len(self._report.findings), self._total
+        done = len(self._report.findings)
+        total = self._total
         text = f"checked {done} of {total}, {self._bytes / 1e6:,.1f} MB"
         self._on_progress(ProgressEvent("status", text, done / total if total else 1.0))
 
     def _check(self, root: str, table: int) -> TableCheck:
+        """Return the checker of a table's folder. Its backups and its window share it, and so share its results."""
         if (root, table) not in self._checks:
             folder = TableFolder(self._store, root, table)
             self._checks[root, table] = TableCheck(folder, read_data=self._read_data, advance=self._advance)
@@ -192,11 +210,13 @@ class ArchiveCheck:
 
     async def _stand_in(self, root: str) -> CatalogCopy:
         """Return a catalog in place of a lost latest state, with the backups that their own manifests describe."""
-        prefix, backups = f"{root_prefix(root)}backups/", {}
+        prefix = f"{root_prefix(root)}backups/"
+        backups = {}
         tables = {each.key.removeprefix(prefix).partition("/")[0] async for each in self._store.list(prefix)}
-        for folder in (
-            TableFolder(self._store, root, int(each)) for each in tables if each.isascii() and each.isdecimal()
-        ):
+        for table in tables:
+            if not (table.isascii() and table.isdecimal()):
+                continue
+            folder = TableFolder(self._store, root, int(table))
             for name in await folder.backup_names():
                 try:
                     found = await folder.backup(name)
@@ -231,7 +251,11 @@ class ArchiveCheck:
         found, intact = await check.periods(window or Period(0, FOREVER))
         if not (found.name or found.damaged):
             check.damage[check.folder.manifests] = MISSING
-        restorable: Restorable = "yes" if intact == [window] else "partly" if intact else "no"
+        restorable: Restorable = "no"
+        if intact == [window]:
+            restorable = "yes"
+        elif intact:
+            restorable = "partly"
         shown = found.manifest.times.shown
         return Finding(
             root, "window", table.name, "", "", window and shown(window), restorable, tuple(map(shown, intact))
@@ -240,7 +264,8 @@ class ArchiveCheck:
     async def _cluster_backup(self, entry: CatalogFile, backup_names: set[str]) -> Finding | None:
         """Check a cluster backup. Return None for a stray file: no document, and not named like a table's backup."""
         data = await self._document(entry.key)
-        if (copy := entry.copy) is None and data[:1] != bytes([VERSION]) and entry.name not in backup_names:
+        copy = entry.copy
+        if copy is None and data[:1] != bytes([VERSION]) and entry.name not in backup_names:
             del self._report.damage[entry.key]
             return None
         if copy is None:
@@ -251,10 +276,12 @@ class ArchiveCheck:
 
     async def _latest_state(self, entry: CatalogFile, *, is_running: bool) -> Finding | None:
         """Check both copies of a latest state. Release 288832b wrote only one, and no region in it."""
-        has_marker, copy = await has_folder(self._store, entry.root), entry.copy
+        has_marker = await has_folder(self._store, entry.root)
+        copy = entry.copy
         if is_running and copy is None and not has_marker and not self._checks:
             return None  # the cluster has not written the archive yet
-        for key in latest_keys(entry.root)[: 2 if copy is None or copy.region else 1]:
+        expected_copies = 2 if copy is None or copy.region else 1
+        for key in latest_keys(entry.root)[:expected_copies]:
             await self._document(key)
         if not has_marker:
             self._report.damage[f"{root_prefix(entry.root)}marker"] = MISSING
@@ -271,15 +298,20 @@ class ArchiveCheck:
 
         A running cluster removes the object of a deleted stack at once, so one that it no longer lists is no damage.
         """
-        found, lost = list(copy.stack_copies.values()), set[str]()
-        for name in (each for each in copy.stacks if each not in copy.stack_copies):
-            await self._document(key := stack_key(copy.root, name), StackCopy)
+        found = list(copy.stack_copies.values())
+        lost: set[str] = set()
+        for name in copy.stacks:
+            if name in copy.stack_copies:
+                continue
+            key = stack_key(copy.root, name)
+            await self._document(key, StackCopy)
             try:
                 found.append(await read_stack(self._store, copy.root, name))
             except ArchiveDamagedError:
                 self._report.damage.setdefault(key, DAMAGED)
                 lost.add(name)
-        if lost and (present := (await latest_state(self._store, copy.root)).copy) is not None:
+        present = (await latest_state(self._store, copy.root)).copy if lost else None
+        if present is not None:
             for name in lost.difference(present.stacks):
                 del self._report.damage[stack_key(copy.root, name)]
             lost.intersection_update(present.stacks)
@@ -292,15 +324,20 @@ class ArchiveCheck:
         backups = await backups_of(self._store, copy) if damaged else {}
         for table in (each for each in copy.tables if each.id in damaged):
             past = TablePast(self._store, copy.root, table, backups, None)
-            if (await past.choose_with(self._check(copy.root, table.id))).problem not in ("", NOTHING):
+            choice = await past.choose_with(self._check(copy.root, table.id))
+            if choice.problem not in ("", NOTHING):
                 return True
         return False
 
     async def _document(self, key: str, kind: type[CatalogCopy | StackCopy] = CatalogCopy) -> bytes:
-        damage, data = self._report.damage, b""
+        """Read a document, record any damage, and return its bytes, which are empty if it is missing."""
+        damage = self._report.damage
+        data = b""
+        # Before each step, record the verdict that holds if the step fails.
         damage[key] = MISSING
         with contextlib.suppress(NoSuchKeyError, ArchiveDamagedError):
-            data, damage[key] = await self._store.get(key), DAMAGED
+            data = await self._store.get(key)
+            damage[key] = DAMAGED
             decode_document(key, data, kind)
             damage[key] = HALF_DAMAGED
             if is_whole_document(data):
@@ -313,5 +350,8 @@ def _moment(copy: CatalogCopy) -> Period:
 
 
 def _all(parts: Iterable[bool]) -> Restorable:
+    """Return how much of something is restorable, given whether each of its parts is."""
     found = set(parts)
-    return "yes" if False not in found else "partly" if True in found else "no"
+    if all(found):
+        return "yes"
+    return "partly" if any(found) else "no"

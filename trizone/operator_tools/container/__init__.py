@@ -1,1 +1,1 @@
-"""What the container image adds to the command line."""
+"""Lets the container image replace DynamoDB Local's: `java_command` parses its flags, `dynamodb_local` uses them."""

@@ -31,7 +31,7 @@ It ignores Java's options and {", ".join(f"-{flag}" for flag in IGNORED_FLAGS)}.
 
 @dataclass
 class JavaCommand:
-    """What the words ask for. `shows` is "help" or "version" if nothing should start."""
+    """A parsed command line. `shows` is "help" or "version" if nothing should start."""
 
     port: int = 8000
     in_memory: bool = False
@@ -43,7 +43,7 @@ class JavaCommand:
 
 
 def is_java_command(words: Sequence[str]) -> bool:
-    """Whether these arguments are for `java`. Trizone's own begin with a command, -h, --help or --version."""
+    """Return whether these arguments are for `java`. Trizone's own begin with a command, -h, --help or --version."""
     first = words[0] if words else ""
     if first == "java" or re.match(r"-[^-]{2}", first):
         return True
@@ -51,8 +51,9 @@ def is_java_command(words: Sequence[str]) -> bool:
 
 
 def read_java_command(words: Sequence[str]) -> JavaCommand:
-    """Raises CommandError."""
-    command, rest = JavaCommand(), iter(_split(words))
+    """Parse the arguments of `java`. Raises CommandError for a bad value, or an ambiguous or misspelled flag."""
+    command = JavaCommand()
+    rest = iter(_split(words))
     for word in rest:
         name, has_value, value = word.lstrip("-").partition("=")
         flag = _flag(name) if word.startswith("-") else ""
@@ -66,7 +67,7 @@ def read_java_command(words: Sequence[str]) -> JavaCommand:
             command.in_memory = True
         elif flag == "sharedDb":
             command.shared = True
-        elif _FLAG.match(word) and (meant := get_close_matches(name.lower(), _BY_LOWER_CASE, 1, 0.8)):
+        elif _FLAG.match(word) and (meant := get_close_matches(name.lower(), _BY_LOWER_CASE, n=1, cutoff=0.8)):
             raise CommandError(f"There is no flag -{name}. Did you mean -{_BY_LOWER_CASE[meant[0]]}?")
         elif word != "java":
             command.ignored.append(word.partition("=")[0])  # a property's value may be a password
@@ -77,15 +78,21 @@ def read_java_command(words: Sequence[str]) -> JavaCommand:
 
 
 def _split(words: Sequence[str]) -> list[str]:
-    """Some Dockerfiles and Compose lists have several words in one element."""
+    """Split arguments such as "-port 8000", which some Dockerfiles and Compose lists have in one element."""
+    parts: list[str] = []
     try:
-        return [part for word in words for part in (shlex.split(word) if re.match(r"-[\w-]+ ", word) else [word])]
+        for word in words:
+            if re.match(r"-[\w-]+ ", word):
+                parts.extend(shlex.split(word))
+            else:
+                parts.append(word)
     except ValueError as error:
         raise CommandError(f"The command cannot be split into words: {error}.") from None
+    return parts
 
 
 def _flag(name: str) -> str:
-    """The flag that begins with `name` in any letter case, or ""."""
+    """Return the flag that begins with `name` in any letter case, or ""."""
     found = [flag for flag in FLAGS if name and flag.lower().startswith(name.lower())]
     if len(found) > 1:
         raise CommandError(f"-{name} may mean -{' or -'.join(found)}; write it in full.")
@@ -93,6 +100,7 @@ def _flag(name: str) -> str:
 
 
 def _set(command: JavaCommand, flag: str, value: str) -> None:
+    """Validate the value of -dbPath, -cors or -port, and store it in `command`."""
     if not value or value.startswith("-"):
         raise CommandError(f"-{flag} needs a value.")
     if flag == "dbPath":

@@ -22,7 +22,7 @@ class Access:
 
 
 def access_of(auth: str, cluster_id: str, data: Path, key_file: Path | None, credentials: Path | None) -> Access:
-    """The authentication settings of the cluster in `data`. Creates a missing key file. Raises CommandError."""
+    """Return the authentication settings of the cluster in `data`. Create a missing key file. Raises CommandError."""
     named = key_file or os.environ.get(KEY_VARIABLE)
     if auth == "off" and credentials is not None:
         raise CommandError("--credentials is of no use with --auth off; say --auth enforce.")
@@ -33,4 +33,9 @@ def access_of(auth: str, cluster_id: str, data: Path, key_file: Path | None, cre
         raise CommandError(f"The key file {path} must not lie in the data directory, whose secrets it encrypts.")
     keyring_at(path, SystemRandom())
     file = "" if credentials is None else str(credentials.absolute())
-    return Access("off" if auth == "off" else "warn" if auth == "warn" else "enforce", str(path), file)
+    mode: Literal["off", "warn", "enforce"] = "enforce"
+    if auth == "off":
+        mode = "off"
+    elif auth == "warn":
+        mode = "warn"
+    return Access(mode, str(path), file)

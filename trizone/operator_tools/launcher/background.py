@@ -14,7 +14,7 @@ from trizone.errors import CommandError
 from trizone.toolkit.local.data_directory import LOCK_TIMEOUT_S, DataDirectory
 
 STOP_S = 60.0
-"""Longer than the launcher's grace periods together."""
+"""How long `stop` waits: longer than the launcher's grace periods together."""
 PAUSE_S = 0.02
 
 
@@ -32,6 +32,7 @@ def detached(run: Callable[[Callable[[], None]], int]) -> int:
     os.setsid()
 
     def release() -> None:
+        """Detach from the terminal, and tell the parent that the cluster is ready."""
         nowhere = os.open(os.devnull, os.O_RDWR)
         for descriptor in (0, 1, 2):  # a caller that captures them waits until they are closed
             os.dup2(nowhere, descriptor)
@@ -43,18 +44,20 @@ def detached(run: Callable[[Callable[[], None]], int]) -> int:
 
 
 def _wait_for(child: int, pipe: int) -> int:
+    """Wait until the child is ready or exits, and return the parent's exit code. A signal meanwhile stops the child."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: os.kill(child, signal.SIGTERM))
     if os.read(pipe, 16):
         return 0
-    code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    _, status = os.waitpid(child, 0)
+    code = os.waitstatus_to_exitcode(status)
     if code <= 0:
         print("Trizone was stopped before it was ready.", file=sys.stderr)
     return max(code, 1)
 
 
 def stop(directories: Sequence[DataDirectory]) -> bool:
-    """Stop the launchers of these clusters and wait for their end. False if none ran. Raises CommandError."""
+    """Stop the launchers of these clusters and wait for their end. Return False if none ran. Raises CommandError."""
     launchers = {_launcher_of(directory) for directory in directories if directory.in_use()} - {0}
     for pid in launchers:
         with contextlib.suppress(ProcessLookupError):
@@ -70,7 +73,7 @@ def stop(directories: Sequence[DataDirectory]) -> bool:
 
 
 def _launcher_of(directory: DataDirectory) -> int:
-    """The launcher's process id, 0 if it has ended meanwhile.
+    """Return the launcher's process id, or 0 if it has ended meanwhile.
 
     The id in run.json counts only if that process has the lock file open: it may be left from an earlier run, or belong
     to a container. The file is missing for a moment while a launcher starts or ends.

@@ -1,4 +1,4 @@
-"""The cache for DAX clients as a process of `trizone up --dax`."""
+"""Builds the settings and credentials of the cache process that `trizone up --dax` starts for DAX clients."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ CACHE: Final = "cache"
 def cache_member(
     cluster: ClusterFile, host: str, port: int, metrics_port: int, endpoint: str, certificates: Path | None
 ) -> ProcessSpec:
-    """It listens where the endpoint does, with the endpoint's certificate. Raises CommandError."""
+    """Return the specification of the cache process. Raises CommandError if its port cannot be used.
+
+    The cache listens on the same host as the routers' `endpoint`, and uses the same certificate.
+    """
     try:
         probe_port(host, port)
     except (OSError, OverflowError):
@@ -37,13 +40,18 @@ def cache_member(
         dax_certificate=f"{certificates}/https.pem" if certificates else "",
         dax_key=f"{certificates}/https-key.pem" if certificates else "",
     )
-    address = f"{HOST if host == ALL_ADDRESSES else endpoint.partition('://')[2].rpartition(':')[0]}:{port}"
+    endpoint_host = endpoint.partition("://")[2].rpartition(":")[0]
+    client_host = HOST if host == ALL_ADDRESSES else endpoint_host
+    address = f"{client_host}:{port}"
     record = ProcessRecord(CACHE, CACHE, cluster.region, None, None, address, settings.metrics_listen, cluster.tls)
     return ProcessSpec(record, settings)
 
 
 def cache_credentials(settings: Mapping[str, str]) -> dict[str, dict[str, str]]:
-    """Environment variables by role. A cache without a user gets a secret for this run, which is in no file."""
+    """Return the environment variables, by role, with which the cache authenticates to the routers.
+
+    Unless the settings give the cache an access key, both get a new secret for this run, which is in no file.
+    """
     if settings.get("dax_access_key_id"):
         return {}
     secret = secrets.token_urlsafe(32)

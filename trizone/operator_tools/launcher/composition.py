@@ -1,4 +1,4 @@
-"""Which processes make up a cluster on one machine, and the settings of each."""
+"""Decides which processes (*members*) make up the cluster of `trizone up`, and writes the settings of each."""
 
 from __future__ import annotations
 
@@ -28,13 +28,14 @@ from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, Pro
 from trizone.toolkit.local.ports import HOST
 
 Leaders: TypeAlias = Literal["spread", "gathered"]
+"""Whether the partitions' leaders are spread over all storage nodes, or kept together."""
 REPLACE_AFTER_S = 300.0
 """How long a storage node must be silent before its replicas are rebuilt on other nodes."""
 CORES_PER_NODE_TO_SPREAD = 2
 """With fewer cores than this for each storage node, gathered leaders are faster:
 docs/developing/decisions/0005-where-leaders-sit.md."""
 SECOND_FOLLOWER_DELAY_S = 0.02
-"""For a cluster that is short of cores, and so gathers its leaders."""
+"""The setting `second_follower_delay` for a cluster that is short of cores, and so gathers its leaders."""
 AUTO_ADMIN = "auto-admin"
 """The first member of auto-admin; others are auto-admin-2 and so on."""
 REPLICATOR = "replicator"
@@ -65,28 +66,28 @@ class ProcessSpec:
 
 
 def node_names(cluster: ClusterFile) -> dict[str, str]:
-    """Zone by node name: us-east-1a-1 and so on, zone by zone."""
+    """Return each storage node's zone by its name, such as us-east-1a-1, in the order of the zones."""
     return {f"{zone}-{number}": zone for zone in cluster.zones for number in range(1, cluster.nodes_per_zone + 1)}
 
 
 def auto_admin_names(count: int) -> list[str]:
-    """auto-admin, auto-admin-2 and so on."""
+    """Return the names auto-admin, auto-admin-2 and so on."""
     return [AUTO_ADMIN, *(f"{AUTO_ADMIN}-{number}" for number in range(2, count + 1))]
 
 
 def router_names(count: int) -> list[str]:
-    """router-1 and so on."""
+    """Return the names router-1, router-2 and so on."""
     return [f"router-{number}" for number in range(1, count + 1)]
 
 
 def ports_wanted(cluster: ClusterFile, routers: int) -> dict[str, tuple[str, ...]]:
-    """The purposes for which each process needs its own port."""
+    """Return the purposes for which each process needs its own port."""
     names = (*auto_admin_names(cluster.auto_admins), *node_names(cluster), *router_names(routers))
     return dict.fromkeys(names, ("listen", "metrics"))
 
 
 def leaders_for(cluster: ClusterFile, cores: int) -> Leaders:
-    """The default leader placement for this number of cores."""
+    """Return the default leader placement for this number of cores."""
     return "spread" if cores >= CORES_PER_NODE_TO_SPREAD * len(node_names(cluster)) else "gathered"
 
 
@@ -102,8 +103,10 @@ def compose(
     replace_after: float = REPLACE_AFTER_S,
     host: str = HOST,
 ) -> list[ProcessSpec]:
-    """All members: auto-admin's, then the storage nodes, then the routers that share `port`, and the replicator of a
-    cluster that is one of several `regions`."""
+    """Return all processes: auto-admins, storage nodes, routers and, with `regions`, a replicator.
+
+    `ports` has their own ports, by process name and purpose. All routers also share the endpoint's `port`.
+    """
 
     def address(name: str, purpose: str = "listen") -> str:
         return f"{HOST}:{ports[name][purpose]}"
@@ -115,8 +118,11 @@ def compose(
 
     members: list[ProcessSpec] = []
     archive = (data / "archive").absolute().as_uri()
-    nodes, admins = node_names(cluster), auto_admin_names(cluster.auto_admins)
-    seeds, auto_admins = tuple(map(address, nodes)), tuple(map(address, admins))
+    nodes = node_names(cluster)
+    admins = auto_admin_names(cluster.auto_admins)
+    seeds = tuple(map(address, nodes))
+    auto_admins = tuple(map(address, admins))
+    region_names = () if regions is None else regions.names
     for name in admins:
         admin = AutoAdminSettings(
             cluster_id=cluster.cluster_id,
@@ -152,11 +158,11 @@ def compose(
             auth=access.auth,
             key_file=access.key_file,
             credentials_file=access.credentials_file,
-            regions=() if regions is None else regions.names,
+            regions=region_names,
             replicators=() if regions is None else (regions.listen,),
             region_archives=tuple(
                 f"{other}={(data.absolute().parent / other / 'archive').as_uri()}"
-                for other in (regions.names if regions else ())
+                for other in region_names
                 if other != cluster.region
             ),
         )
@@ -176,15 +182,16 @@ def compose(
 
 
 _VARIABLE = re.compile(rf"The environment variable {PREFIX}(\w+)")
+"""How the errors of `with_values` name a setting. Users of --set know it by its plain name."""
 
 
 def with_settings(member: ProcessSpec, settings: Mapping[str, str]) -> ProcessSpec:
-    """The member with these settings, as far as its service has them. Raises CommandError."""
+    """Return the member with these settings, as far as its service has them. Raises CommandError."""
     return ProcessSpec(member.record, overridden(member.settings, settings))
 
 
 def overridden(settings: S, values: Mapping[str, str]) -> S:
-    """The settings with the values of --set. Raises CommandError."""
+    """Return the settings with the values of --set. Raises CommandError."""
     try:
         changed = with_values(settings, values)
     except SettingsError as error:
@@ -197,7 +204,7 @@ def overridden(settings: S, values: Mapping[str, str]) -> S:
 
 
 def write_settings(directory: DataDirectory, member: ProcessSpec) -> Path:
-    """Write a member's settings file; its path."""
+    """Write a member's settings file and return its path. Only the owner may read one that holds a secret."""
     path = directory.config / f"{member.name}.toml"
     head = f"# Written by `trizone up` at every start.\n# trizone {member.record.role} --config {path.name}\n"
     content = head.encode() + format_settings(member.settings)

@@ -18,10 +18,11 @@ from trizone.toolkit.local.ports import HOST
 PORT_OFFSET: Final = 100
 """The default distance from the endpoint's port. Further regions take the ports right after the endpoint's."""
 TOKEN_VARIABLE: Final = "CONSOLE_TOKEN"
+_PRIVILEGED_PORT_MAX: Final = 1023
 
 
 def check_installed() -> None:
-    """Raises CommandError."""
+    """Raise CommandError unless the console's optional dependency is installed."""
     if find_spec("nicegui") is None:
         raise CommandError(
             "The console needs the extra trizone[console]. In Trizone's repository, run tools/install console, "
@@ -30,10 +31,15 @@ def check_installed() -> None:
 
 
 class ConsoleListener:
-    """Listens at once, so a browser waits while the process starts. The constructor raises CommandError."""
+    """The web console's listening socket, URL and sign-in token. The constructor raises CommandError.
+
+    It listens at once, so a browser waits while the console's process starts. `enforces` says whether the cluster
+    enforces authentication.
+    """
 
     def __init__(self, port: int | None, endpoint_port: int, *, enforces: bool, host: str = HOST) -> None:
-        self.socket = _listen(host, port, endpoint_port + PORT_OFFSET if endpoint_port > 1023 else 0)
+        preferred = endpoint_port + PORT_OFFSET if endpoint_port > _PRIVILEGED_PORT_MAX else 0
+        self.socket = _listen(host, port, preferred)
         self.url = f"http://{HOST}:{self.socket.getsockname()[1]}"
         has_credentials = os.environ.get("AWS_ACCESS_KEY_ID") and os.environ.get("AWS_SECRET_ACCESS_KEY")
         self.token = secrets.token_urlsafe() if enforces and has_credentials else ""
@@ -44,7 +50,7 @@ class ConsoleListener:
         return f"{self.url}/enter?token={self.token}" if self.token else self.url
 
     def command(self, endpoint: str, region: str, logs: Path, environment: dict[str, str]) -> Command:
-        """The console as a child of the launcher."""
+        """Return the command that runs the console as a child of the launcher. It inherits the socket."""
         descriptor = self.socket.fileno()
         arguments = [sys.executable, "-P", "-m", "trizone.console", str(descriptor), endpoint, region]
         environment = environment | {TOKEN_VARIABLE: self.token}
@@ -52,6 +58,7 @@ class ConsoleListener:
 
 
 def _listen(host: str, port: int | None, preferred: int) -> socket.socket:
+    """Listen on `port`. If that is None, try `preferred`, and then any free port."""
     if port is None:
         with contextlib.suppress(OSError, OverflowError):
             return socket.create_server((host, preferred))

@@ -1,4 +1,8 @@
-"""Finds or creates the encryption key file of `trizone up`. A cluster remembers it, or that it uses KMS."""
+"""Finds or creates the encryption key file of `trizone up`.
+
+Tables are encrypted with the keys of either a local file or KMS. cluster.json (`ClusterFile`) records the choice, so
+that a later start with the wrong keys is refused. `root` is the data directory, which may hold several regions.
+"""
 
 from __future__ import annotations
 
@@ -22,15 +26,18 @@ SUFFIX = ".encryption-keys"
 
 
 def with_key_file(directory: DataDirectory, cluster: ClusterFile, options: UpOptions) -> ClusterFile:
-    """The cluster with its usable key file or `uses_kms`, if it is encrypted or is to be. Raises CommandError."""
+    """Return `cluster` with its key file or `uses_kms` set, if it is encrypted or is to be. Raises CommandError."""
     named = options.encryption_key_file or options.settings.get(SETTING)
     root = directory.path.parent if (directory.path.parent / REGIONS_FILE).exists() else directory.path
     if endpoint := options.settings.get("kms_endpoint"):
         if options.encrypt or named:
             raise CommandError("Choose either a key file (--encrypt, --encryption-key-file) or kms_endpoint.")
-        overridden(Settings(cluster_id="-"), {"kms_endpoint": endpoint})  # a malformed one is not remembered
+        overridden(Settings(cluster_id="-"), {"kms_endpoint": endpoint})  # raises if the URL is malformed
         return replace(cluster, uses_kms=not cluster.encryption_key)  # auto-admin knows which service the tables need
-    known = cluster if cluster.encryption_key or cluster.uses_kms or named else _encrypted_region(root) or cluster
+    # The recorded choice that applies: this cluster's, or else that of a sibling region.
+    known = cluster
+    if not (cluster.encryption_key or cluster.uses_kms or named):
+        known = _encrypted_region(root) or cluster
     if known.uses_kms:
         raise CommandError(
             f"The cluster in {directory} uses KMS, so every start needs --set kms_endpoint=URL and the other kms_ "
@@ -64,13 +71,17 @@ def with_key_file(directory: DataDirectory, cluster: ClusterFile, options: UpOpt
 
 
 def _encrypted_region(root: Path) -> ClusterFile | None:
-    """The regions of one data directory share a file, so that each can restore the backups of the others."""
+    """Return an encrypted region of the data directory, preferring one whose key file exists.
+
+    The regions share a key file, so that each can restore the backups of the others.
+    """
     regions = [each.cluster() for each in clusters_in(root)] if any(root.glob("*/cluster.json")) else []
     encrypted = [each for each in regions if each is not None and (each.encryption_key or each.uses_kms)]
     return max(encrypted, key=lambda each: os.path.exists(each.encryption_key_file), default=None)
 
 
 def _default_path(root: Path, cluster: ClusterFile, options: UpOptions) -> Path:
+    """Return where to create a key file that the user has not named. Raises CommandError in a container."""
     if options.ephemeral:
         return root.parent / f"cluster{SUFFIX}"
     if options.container:

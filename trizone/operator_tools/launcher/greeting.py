@@ -17,7 +17,10 @@ from trizone.toolkit.terminal.text import command_line, counted
 
 @dataclass(frozen=True)
 class Started:
-    """A cluster that is ready."""
+    """What the greeting says about one region's cluster.
+
+    `enforces` says whether it enforces authentication. `console` and `dax` are URLs, or empty if those do not run.
+    """
 
     region: str
     endpoint: str
@@ -44,11 +47,13 @@ def announce_ready(text: str, on_ready: Callable[[], None]) -> None:
 
 
 def greeting(cluster: Started, options: UpOptions) -> str:
-    """For a cluster of one region."""
+    """Return the greeting for a cluster of one region."""
     shape = f"{counted(cluster.nodes, 'storage node')} in 3 zones, {counted(options.routers, 'router')}"
-    shape += ", all in one process" if options.single_process else ""
+    if options.single_process:
+        shape += ", all in one process"
     place = "data is gone when it stops" if options.ephemeral else f"data in {cluster.data}"
-    keys = "" if cluster.enforces else f',\n{"":30}aws_access_key_id="any", aws_secret_access_key="any"'
+    indent = " " * len("    dynamodb = boto3.resource(")
+    keys = "" if cluster.enforces else f',\n{indent}aws_access_key_id="any", aws_secret_access_key="any"'
     bundle = cluster.certificates and shlex.quote(str(cluster.certificates / "ca.pem"))
     return _paragraphs(
         f"Trizone is ready at {cluster.endpoint}  ({shape}; {place})",
@@ -66,8 +71,9 @@ def greeting(cluster: Started, options: UpOptions) -> str:
 
 
 def regions_greeting(clusters: Sequence[Started], options: UpOptions) -> str:
-    """For the regions that one launcher runs."""
-    first, width = clusters[0], max(len(cluster.region) for cluster in clusters)
+    """Return the greeting for the regions that one launcher runs."""
+    first = clusters[0]
+    width = max(len(cluster.region) for cluster in clusters)
     return _paragraphs(
         f"Trizone is ready at {first.endpoint}  (region {first.region}; each region is a cluster of its own)",
         "\n".join(f"    {cluster.region:<{width}}  {cluster.endpoint}" for cluster in clusters),
@@ -82,10 +88,12 @@ def regions_greeting(clusters: Sequence[Started], options: UpOptions) -> str:
 
 
 def _paragraphs(*paragraphs: str) -> str:
+    """Join the paragraphs that are not empty."""
     return "\n\n".join(filter(None, paragraphs))
 
 
 def _access(clusters: Sequence[Started], options: UpOptions) -> str:
+    """Return the paragraphs on authentication, if any."""
     creating = [
         _command(["user", "create", "root", "--admin"], each.data, options) for each in clusters if each.enforces
     ]
@@ -105,8 +113,10 @@ def _encryption(clusters: Sequence[Started], options: UpOptions) -> str:
         text = "All tables are encrypted with the keys of kms_endpoint."
         return text if options.ephemeral else f"{text} Every start needs the same kms_ settings."
     files = " and ".join(sorted({cluster.encryption_key_file for cluster in clusters} - {""}))
-    if not files or options.ephemeral:
-        return files and "All tables are encrypted."
+    if not files:
+        return ""
+    if options.ephemeral:
+        return "All tables are encrypted."
     return f"All tables are encrypted with the keys in {files}\nKeep a copy: without it, all data and backups are lost."
 
 

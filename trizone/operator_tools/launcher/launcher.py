@@ -76,7 +76,8 @@ def up(options: UpOptions, on_ready: Callable[[], None]) -> int:
         path = options.data
         if options.ephemeral:
             folder = stack.enter_context(temporary_folder())
-            path, options = folder / "data", options.with_temporary_key(folder / "cluster.key")
+            path = folder / "data"
+            options = options.with_temporary_key(folder / "cluster.key")
         check_options(options, [path])
         directory = DataDirectory(path)
         directory.lock()
@@ -100,7 +101,8 @@ def load_or_bootstrap(directory: DataDirectory, options: UpOptions) -> ClusterFi
     if cluster is None:
         region = options.region or "us-east-1"
         cluster = ClusterFile(cluster_id(SystemRandom()), region, zones_of(region), options.nodes_per_zone or 1)
-        cluster.auth, cluster.auto_admins = options.auth or "off", options.auto_admins or 1
+        cluster.auth = options.auth or "off"
+        cluster.auto_admins = options.auto_admins or 1
         cluster.tls = options.tls
         cluster = with_key_file(directory, cluster, options)
         directory.write_cluster(cluster)
@@ -117,9 +119,11 @@ def load_or_bootstrap(directory: DataDirectory, options: UpOptions) -> ClusterFi
         raise CommandError(
             f"The cluster in {directory} has {cluster.auto_admins} auto-admins; they cannot be taken away here."
         )
-    auth, tls = options.auth or cluster.auth, options.tls or cluster.tls
+    auth = options.auth or cluster.auth
+    tls = options.tls or cluster.tls
     changed = replace(cluster, nodes_per_zone=wanted, auto_admins=admins, auth=auth, tls=tls)
-    if (changed := with_key_file(directory, changed, options)) != cluster:
+    changed = with_key_file(directory, changed, options)
+    if changed != cluster:
         directory.write_cluster(changed)
     return changed
 
@@ -145,6 +149,8 @@ class Launcher:
         self._options = options
         self._host, self._port = holder.getsockname()
         self._log = directory.logs / "launcher.log"
+
+        # Describe the processes.
         wanted = ports_wanted(cluster, options.routers)
         if regions is not None:
             wanted[REPLICATOR] = ("metrics",)
@@ -168,6 +174,8 @@ class Launcher:
             options.replace_after,
             self._host,
         )
+
+        # Apply the settings that all of them share.
         settings = {"faults": "on" if ipaddress.ip_address(self._host).is_loopback else "off", **options.settings}
         settings[SETTING] = "" if settings.get("kms_endpoint") else cluster.encryption_key_file
         self._encryption_key_file = settings[SETTING]
@@ -186,9 +194,11 @@ class Launcher:
             make_certificates(self._certificates, cluster.cluster_id, options.host)
             self._members = [secured(member, self._certificates) for member in self._members]
         # `_secrets` has environment variables by role, which stay out of the settings files.
-        self._dax_endpoint, self._secrets = "", dict[str, dict[str, str]]()
+        self._secrets: dict[str, dict[str, str]] = {}
+        self._dax_endpoint = ""
         if options.dax_port is not None:
             self._add_cache(cluster, chosen["cache"], settings)
+
         # The run file lists the processes and their ids, for commands such as `trizone status`.
         self._run = RunFile(self.endpoint, os.getpid(), [member.record for member in self._members])
         self._seed = options.seed if seed.is_due(options.seed, directory.path) else None
@@ -254,7 +264,8 @@ class Launcher:
     def _child(self, member: ProcessSpec) -> Child:
         """Write a member's settings file, and return its supervisor. The process inherits the directory's lock."""
         settings = write_settings(self._directory, member)
-        inherit, environment = [self._directory.lock_descriptor], {"PYTHONPATH": import_path()}
+        inherit = [self._directory.lock_descriptor]
+        environment = {"PYTHONPATH": import_path()}
         environment |= self._secrets.get(member.record.role, {})
         if self._options.container:
             environment[START_VARIABLE] = os.environ.get(START_VARIABLE, PLAIN)
@@ -404,7 +415,8 @@ class Launcher:
         A failure stops the run.
         """
         router = next(process for process in self._run.processes if process.role == "router")
-        router_url, options = f"http{'s' if router.https else ''}://{router.address}", self._options
+        router_url = f"http{'s' if router.https else ''}://{router.address}"
+        options = self._options
         variables = self._client_environment() | {"AWS_REGION": self.region}
         if options.stack and not await seed.deploy(options.stack, self._directory.path, router_url, variables):
             self._preparation_error = f"The template {options.stack[0]} was not deployed"
@@ -428,9 +440,8 @@ class Launcher:
             await asyncio.sleep(REMOVED_CHECK_INTERVAL_S)
             if not routers_serve:
                 continue
-            from trizone.operator_tools.launcher.removed_nodes import (
-                removed_nodes,  # loads gRPC, which an ordinary start does without
-            )
+            # Imported late because it loads gRPC, which an ordinary start does without.
+            from trizone.operator_tools.launcher.removed_nodes import removed_nodes
 
             for node in await removed_nodes(self._members):
                 if node.name not in self._removed:

@@ -1,4 +1,4 @@
-"""Follows the children's log files: shows warnings on the terminal and keeps the files bounded.
+"""Follows the logs of the launcher's child processes: shows warnings on the terminal and keeps the files bounded.
 
 Children write to their files by themselves, so a launcher that is slow or stopped never holds them up.
 """
@@ -16,21 +16,23 @@ from pathlib import Path
 PAUSE_S = 0.5
 LOG_BYTES_MAX = 20 << 20
 READ_BYTES_MAX = 1 << 20
-LOUD = {"warning", "error", "critical"}
+SHOWN_LEVELS = {"warning", "error", "critical"}
 
 
 def warning_in(line: str) -> str | None:
-    """The message of a log line that is a warning or worse, else None. Reads JSON lines and console lines."""
+    """Return the message of a log line that is a warning or worse, else None. The line is JSON or plain text."""
     if line.startswith("{"):
         try:
             record = json.loads(line)
         except ValueError:
             return None
-        if str(record.get("level", "")).lower() not in LOUD:
+        if str(record.get("level", "")).lower() not in SHOWN_LEVELS:
             return None
         return str(record.get("message") or line)
-    time_and_level = line.split(maxsplit=2)[:2]
-    return line.strip() if time_and_level[1:] and time_and_level[1].lower() in LOUD else None
+    fields = line.split(maxsplit=2)  # time, level, message
+    if len(fields) > 1 and fields[1].lower() in SHOWN_LEVELS:
+        return line.strip()
+    return None
 
 
 class LogTail:
@@ -41,7 +43,7 @@ class LogTail:
         self._path = path
         self._say = say
         self._offset = path.stat().st_size if path.exists() else 0
-        self._rest = b""
+        self._rest = b""  # the incomplete last line
 
     def read(self) -> None:
         """Print the warnings logged since the last call."""
@@ -60,9 +62,9 @@ class LogTail:
             if warning is not None:
                 self._say(f"{self._name}: {warning}")
         if size > LOG_BYTES_MAX:
-            self._turn_over()
+            self._rotate()
 
-    def _turn_over(self) -> None:
+    def _rotate(self) -> None:
         """Rotate the log into NAME.log.1. The writer appends, so it continues at the start of the file."""
         with contextlib.suppress(OSError):  # on a full disk, free space matters more than old lines
             shutil.copyfile(self._path, self._path.with_suffix(".log.1"))

@@ -21,7 +21,7 @@ _TIME = re.compile(r'(?:\{"time":")?(\d{4}-\d\d-\d\dT[\d:.]+Z)')
 
 
 class Line(NamedTuple):
-    """A line without a time of its own, as in a traceback, has that of the line before it."""
+    """One line of a log. A line without a time of its own, as in a traceback, has that of the line before it."""
 
     time: str
     process: str
@@ -29,7 +29,7 @@ class Line(NamedTuple):
 
 
 class LogReader:
-    """Reads one log, also across its rotation into NAME.log.1."""
+    """A reader that follows one log, also across its rotation into NAME.log.1."""
 
     def __init__(self, process: str, path: Path) -> None:
         self.process = process
@@ -38,11 +38,13 @@ class LogReader:
         self._time = ""
 
     def read(self, last: int | None = None) -> Iterable[Line]:
-        """The whole lines written since the previous call, or only the `last` ones. Raises OSError."""
+        """Return the whole lines written since the previous call, or only the `last` ones. Raises OSError."""
         lines: deque[Line] = deque(maxlen=last)
         try:
             if self._offset is None or os.path.getsize(self._path) < self._offset:
-                if (older := self._path.with_suffix(".log.1")).exists():
+                # This is the first read, or the log was rotated: begin with the rest of the older file.
+                older = self._path.with_suffix(".log.1")
+                if older.exists():
                     self._read(older, self._offset or 0, lines)
                 self._offset = 0
             self._offset = self._read(self._path, self._offset, lines)
@@ -51,6 +53,7 @@ class LogReader:
         return lines
 
     def _read(self, path: Path, offset: int, lines: deque[Line]) -> int:
+        """Append the file's whole lines from `offset` on to `lines`, and return the offset after them."""
         with path.open("rb") as file:
             file.seek(offset)
             for raw in file:
@@ -76,6 +79,7 @@ def show_logs(clusters: Sequence[DataDirectory], names: Sequence[str], last: int
 
 
 def _readers(clusters: Sequence[DataDirectory], names: Sequence[str]) -> list[LogReader]:
+    """Return a reader for each log that `names` select, exactly or else as a prefix. No names select all logs."""
     logs = {
         path: f"{cluster.path.name}/{path.stem}" if len(clusters) > 1 else path.stem
         for cluster in clusters

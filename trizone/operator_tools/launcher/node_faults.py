@@ -55,5 +55,6 @@ async def serve_node_faults(cluster_id: str, nodes: Mapping[str, Child]) -> Asyn
             bound = stack.enter_context(listening(launcher_socket(os.getpid(), cluster_id)))
         except OSError as error:
             raise CommandError(f"The launcher's socket cannot be created: {error.strerror or error}.") from None
-        stack.callback((await asyncio.start_unix_server(serve, sock=bound)).close)
+        server = await asyncio.start_unix_server(serve, sock=bound)
+        stack.callback(server.close)
         yield

@@ -30,7 +30,7 @@ PER_PROCESS = {
 }
 """Settings that differ from process to process, with what to do instead of --set."""
 SIZE_SETTINGS = ("log_segment_bytes", "disk_reserve_bytes")
-"""They decide how much disk a first start needs. The launcher validates all others against each process."""
+"""Settings that decide how much disk a first start needs. The launcher validates all others against each process."""
 MIB = 1 << 20
 SEGMENTS_AT_START = 2
 """A new log allocates its first segment and one in reserve."""
@@ -66,7 +66,7 @@ class UpOptions:
     console: bool = False
     console_port: int | None = None
     dax_port: int | None = None
-    """Of the cache for DAX clients. 0: a free one. None: there is no cache."""
+    """The port of the cache for DAX clients. 0: a free one. None: there is no cache."""
     container: bool = False
     """Started by the image's own command, which may serve all addresses without authentication."""
     stack: tuple[str, ...] = ()
@@ -75,12 +75,12 @@ class UpOptions:
     append: bool = False
 
     def with_temporary_key(self, path: Path) -> UpOptions:
-        """For an ephemeral cluster, which needs a key file only with authentication."""
+        """Return an ephemeral cluster's options, with `path` as the default key file if it uses authentication."""
         return self if self.auth in (None, "off") else replace(self, key_file=self.key_file or path)
 
 
 def check_inputs(options: UpOptions, folders: Sequence[Path]) -> None:
-    """The checks that also apply to a single process. Raises CommandError."""
+    """Run the checks that also apply to `--single-process`. Raises CommandError."""
     for name in options.settings:
         if name in PER_PROCESS:
             raise CommandError(f"--set: {name} is a setting of a single process; {PER_PROCESS[name]}.")
@@ -103,10 +103,12 @@ def check_options(options: UpOptions, folders: Sequence[Path]) -> None:
         cluster = DataDirectory(folder).cluster() if os.path.exists(folder / "cluster.json") else None
         auth = options.settings.get("auth") or options.auth or (cluster.auth if cluster else "off")
         _check_host(options, auth)
-        if options.dax_port is not None and not (options.tls or (cluster and cluster.tls)):
+        uses_tls = options.tls or (cluster is not None and cluster.tls)
+        if options.dax_port is not None and not uses_tls:
             _check_plain_cache(options, auth)
         if not os.path.exists(folder / "nodes"):  # a cluster with data must start on a full disk, to serve reads
-            new_nodes += len(ZONE_LETTERS) * (options.nodes_per_zone or (cluster.nodes_per_zone if cluster else 1))
+            nodes_per_zone = options.nodes_per_zone or (cluster.nodes_per_zone if cluster else 1)
+            new_nodes += len(ZONE_LETTERS) * nodes_per_zone
     if new_nodes:
         _check_space(folders[0].absolute(), new_nodes, len(folders) * (options.auto_admins or 1), node)
 
@@ -135,6 +137,7 @@ def _check_plain_cache(options: UpOptions, auth: str) -> None:
 
 
 def _check_space(folder: Path, nodes: int, admins: int, settings: StorageNodeSettings) -> None:
+    """Raise CommandError unless the folder's disk has room for the first start of these processes."""
     per_node = SEGMENTS_AT_START * settings.log_segment_bytes + node_ballast_bytes(settings.log_segment_bytes)
     needed = nodes * per_node + admins * ADMIN_BALLAST_BYTES + settings.disk_reserve_bytes + OTHER_FILES_BYTES
     existing = next(path for path in (folder, *folder.parents) if os.path.exists(path))

@@ -1,4 +1,4 @@
-"""Readiness checks over HTTP, like those of a load balancer or monitor."""
+"""Waits until the processes of `trizone up` are ready, by polling them over HTTP as a load balancer would."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _AUTO_ADMIN = re.compile(rb"^trizone_autoadmin_(nodes_live|leads|leader_known) (
 
 
 async def http_get(address: str, path: str, *, https: bool = False) -> bytes | None:
-    """The body that GET `path` at `address` gives with status 200 within a second, else None."""
+    """Send a GET request and return the response's body, or None unless status 200 arrives within a second."""
     host, _, port = address.rpartition(":")
     try:
         async with asyncio.timeout(TIMEOUT_S):
@@ -33,24 +33,27 @@ async def http_get(address: str, path: str, *, https: bool = False) -> bytes | N
 
 
 def _unverified() -> ssl.SSLContext:
-    """Skips certificate verification: the check is local and sends no secret."""
+    """Return a TLS context without certificate verification: the check is local and sends no secret."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
     return context
 
 
 async def is_ready(process: ProcessRecord, nodes: int) -> bool:
-    """Whether a process is ready. A router must answer clients. Auto-admin's leader needs reports from `nodes` nodes,
-    and the other members must follow it.
+    """Return whether a process is ready.
+
+    A router must answer clients. Auto-admin's leader needs reports from `nodes` nodes, and the others must follow it.
     """
     if await http_get(process.metrics, "/readyz") is None:
         return False
     match process.role:
         case "autoadmin":
-            told = dict(_AUTO_ADMIN.findall(await http_get(process.metrics, "/metrics") or b""))
-            if int(told.get(b"leads", 0)):
-                return int(told.get(b"nodes_live", 0)) >= nodes
-            return bool(int(told.get(b"leader_known", 0)))
+            metrics = await http_get(process.metrics, "/metrics") or b""
+            gauges = dict(_AUTO_ADMIN.findall(metrics))
+            if int(gauges.get(b"leads", 0)):
+                return int(gauges.get(b"nodes_live", 0)) >= nodes
+            return bool(int(gauges.get(b"leader_known", 0)))
         case "router":
             return await http_get(process.address, "/", https=process.https) is not None
     return True

@@ -40,8 +40,10 @@ class RegionPorts:
 
 
 def up_regions(options: UpOptions, names: Sequence[str], only: str | None, on_ready: Callable[[], None]) -> int:
-    """Run these regions, or `only` one of them, until SIGINT or SIGTERM; the command's exit code. Raises CommandError
-    when one of them cannot start."""
+    """Run these regions, or `only` one of them, until SIGINT or SIGTERM, and return the exit code.
+
+    Raises CommandError when one of them cannot start.
+    """
     if len(set(names)) != len(names) or len(names) < 2:
         raise CommandError("--regions names at least two regions, each of them once.")
     if only is not None and only not in names:
@@ -61,15 +63,17 @@ def up_regions(options: UpOptions, names: Sequence[str], only: str | None, on_re
 
 
 def _launcher(stack: ExitStack, path: Path, name: str, options: UpOptions, found: dict[str, RegionPorts]) -> Launcher:
-    """A region's launcher, with its folder locked."""
+    """Lock a region's folder and return its launcher. `found` has the ports of all regions, in order."""
     directory = DataDirectory(path / name)
     directory.lock()
     stack.callback(directory.unlock)
     holder = stack.enter_context(ports.hold(found[name].endpoint, options.host))
-    console_port = options.console_port and options.console_port + list(found).index(name)
-    dax_port = options.dax_port and options.dax_port + list(found).index(name)
+    position = list(found).index(name)
+    # A port that the user has named counts up from region to region. None and 0 stay as they are.
+    console_port = options.console_port and options.console_port + position
+    dax_port = options.dax_port and options.dax_port + position
     options = replace(options, region=name, console_port=console_port, dax_port=dax_port)
-    if name != next(iter(found)):
+    if position > 0:  # only the first region loads the seed and the stack
         options = replace(options, seed=None, stack=())
     if options.ephemeral:
         options = options.with_temporary_key(path / f"{name}.key")
@@ -77,7 +81,7 @@ def _launcher(stack: ExitStack, path: Path, name: str, options: UpOptions, found
 
 
 def plan_of(name: str, found: dict[str, RegionPorts]) -> RegionPlan:
-    """A region's settings for reaching the other regions."""
+    """Return a region's settings for reaching the other regions."""
     addresses = {region: f"{ports.HOST}:{each.replicator}" for region, each in found.items()}
     peers = tuple(f"{region}={address}" for region, address in addresses.items() if region != name)
     return RegionPlan(tuple(found), addresses[name], peers)
@@ -114,8 +118,10 @@ async def _greet(launchers: Sequence[Launcher], options: UpOptions, on_ready: Ca
 
 
 def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, RegionPorts]:
-    """The ports of all regions, in the order of `names`: replicators keep theirs, new ones get free ones. Raises
-    CommandError, OSError."""
+    """Return the ports of all regions in the order of `names`, and save the replicators' in regions.json.
+
+    Endpoints count up from `endpoint`. Known replicators keep their ports. Raises CommandError and OSError.
+    """
     path.mkdir(parents=True, exist_ok=True)
     if (path / "cluster.json").exists():
         raise CommandError(f"The folder {path} holds a cluster of a single region; name another with --data.")
@@ -125,7 +131,8 @@ def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, R
         taken = {name: {"replicator": port} for name, port in known.items()}
         running = {name for name in known if DataDirectory(path / name).in_use()}
         chosen = ports.choose({name: ("replicator",) for name in names if name not in running}, taken, shared=True)
-        replicators = {name: chosen[name]["replicator"] for name in (*names, *chosen)}  # commands take the first
+        # `names` come first, because commands use the first region in the file.
+        replicators = {name: chosen[name]["replicator"] for name in (*names, *chosen)}
         write_json(path / REGIONS_FILE, {"format": REGIONS_FORMAT, "replicators": replicators})
     return {
         name: RegionPorts(endpoint + number if endpoint else 0, replicators[name]) for number, name in enumerate(names)

@@ -15,7 +15,10 @@ from trizone.toolkit.client.cluster_client import survey_as_operator
 
 
 async def removed_nodes(members: Sequence[ProcessSpec]) -> list[StorageNodeSettings]:
-    """Nodes are matched by the id on their disk: with an empty folder, a node of the same name is a new one."""
+    """Return the settings of the storage nodes that the catalog marks as removed.
+
+    Nodes are matched by the id on their disk: with an empty folder, a node of the same name is a new one.
+    """
     nodes = [member.settings for member in members if isinstance(member.settings, StorageNodeSettings)]
     admins = [member.record.address for member in members if member.record.role == "autoadmin"]
     survey = await survey_as_operator(nodes[0], admins, ())
@@ -24,6 +27,7 @@ async def removed_nodes(members: Sequence[ProcessSpec]) -> list[StorageNodeSetti
 
 
 def _id_in(folder: Path) -> int | None:
+    """Return the node id that is stored in a node's folder, or None if it cannot be read."""
     try:
         return msgspec.json.decode((folder / FILE_NAME).read_bytes(), type=Identity).node
     except (OSError, msgspec.DecodeError):

@@ -1,4 +1,8 @@
-"""`trizone up --stack` and `--seed`: runs their children, and keeps the endpoint closed until they are done."""
+"""Prepares the cluster of `trizone up`: deploys a template (`--stack`) and loads initial items (`--seed`).
+
+Each step runs in a child process, while `EndpointGate` keeps clients away. Marker files in the data directory, `data`,
+record how far the seed has got, so that it is loaded only once.
+"""
 
 from __future__ import annotations
 
@@ -43,18 +47,22 @@ async def load(
 
     If the template's options in `stack` ask for its own seeds, those are loaded.
     """
-    arguments = [str(seed), str(data), endpoint, "append" if append else "", *(stack if "--seed" in stack else ())]
+    arguments = [str(seed), str(data), endpoint, "append" if append else ""]
+    if "--seed" in stack:
+        arguments.extend(stack)
     return await _run("seed_loader", arguments, environment)
 
 
 async def deploy(stack: Sequence[str], data: Path, endpoint: str, environment: Mapping[str, str]) -> bool:
-    """Do as `load`, for a template's path and options."""
+    """Deploy a template in a child process, and return whether that succeeded. `stack` is its path and options."""
     return await _run("stacks", [endpoint, str(data), *stack], environment)
 
 
 async def _run(module: str, arguments: Sequence[str], environment: Mapping[str, str]) -> bool:
+    """Run a module of `trizone.cli` as a child process, and return whether it succeeded. Cancelling kills it."""
+    command = [sys.executable, "-P", "-m", f"trizone.cli.{module}", *arguments]
     loader = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-P", "-m", f"trizone.cli.{module}", *arguments),
+        *command,
         env={**os.environ, **environment, PARENT_VARIABLE: str(os.getpid())},
     )
     try:

@@ -28,6 +28,8 @@ cluster works without that process.
 """
 
 CANNOT_BE_STARTED = 1
+"""The exit code that is assumed for a process that could not be created."""
+_LOG_TAIL_BYTES = 4096
 
 
 class RestartDelay:
@@ -37,7 +39,7 @@ class RestartDelay:
         self.deaths = 0
 
     def after(self, lived_s: float) -> float:
-        """Seconds to wait after the process ran for `lived_s`."""
+        """Count an exit of the process after `lived_s`, and return the seconds to wait before the restart."""
         self.deaths = 1 if lived_s >= STEADY_S else self.deaths + 1
         return 0.0 if self.deaths == 1 else Backoff(PAUSE_FIRST_S, PAUSE_MAX_S).delay(self.deaths - 2)
 
@@ -60,7 +62,7 @@ class Command:
 
 
 def how_it_ended(code: int) -> str:
-    """An exit code of a child, in words."""
+    """Describe a child's exit code, which is negative for a signal."""
     if code >= 0:
         return f"ended with exit code {code}"
     with contextlib.suppress(ValueError):
@@ -69,10 +71,11 @@ def how_it_ended(code: int) -> str:
 
 
 def last_line(log: Path) -> str:
-    """The last non-blank line of a log, or an empty string."""
+    """Return the last non-blank line of a log, or an empty string."""
     try:
         with log.open("rb") as file:
-            file.seek(max(0, file.seek(0, os.SEEK_END) - 4096))
+            size = file.seek(0, os.SEEK_END)
+            file.seek(max(0, size - _LOG_TAIL_BYTES))
             lines = file.read().decode("utf-8", "replace").split("\n")
     except OSError:
         return ""
@@ -87,7 +90,7 @@ def on_signals(stop: Callable[[], None]) -> None:
 
 
 def _inherited() -> dict[str, str]:
-    """The environment without setting variables: a child takes all its settings from its file."""
+    """Return the environment without Trizone's variables: a child takes all its settings from its file."""
     return {name: value for name, value in os.environ.items() if not name.startswith(PREFIX)}
 
 
@@ -111,29 +114,31 @@ class Child:
         self._stopping = asyncio.Event()
         self._may_run = asyncio.Event()
         self._may_run.set()
-        self._killed_on_purpose = self._frozen = False
+        self._killed_on_purpose = False
+        self._frozen = False
 
     async def run(self) -> None:
         """Keep the process running until `stop`."""
-        lives = 0
+        starts = 0
         while await self._may_run.wait() and not self._stopping.is_set():
-            started, self._killed_on_purpose = time.monotonic(), False
+            started = time.monotonic()
+            self._killed_on_purpose = False
             try:
-                code = await self._live()
+                code = await self._run_once()
             except OSError as error:  # no room for the log, or for another process
                 self._say(f"{self.command.name} cannot be started: {error.strerror}.")
                 code = CANNOT_BE_STARTED
-            lives += 1
+            starts += 1
             if self._stopping.is_set():
                 return
             if self._killed_on_purpose:
                 self._say(f"{self.command.name} was killed by a fault; it starts again when the fault ends.")
                 continue
-            if code == BAD_SETTINGS and lives == 1 and not self.command.spare:
-                self.failure = self._sentence()
+            if code == BAD_SETTINGS and starts == 1 and not self.command.spare:
+                self.failure = self._failure_reason()
                 return
             if code == BAD_SETTINGS and self.command.spare:
-                self._does_not_run(self._sentence())
+                self._mark_unfit(self._failure_reason())
                 pause = PAUSE_MAX_S
             else:
                 pause = self._backoff.after(time.monotonic() - started)
@@ -141,10 +146,10 @@ class Child:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._stopping.wait(), pause)
 
-    def _sentence(self) -> str:
+    def _failure_reason(self) -> str:
         return last_line(self.command.log) or f"{self.command.name} cannot use its settings."
 
-    def _does_not_run(self, why: str) -> None:
+    def _mark_unfit(self, why: str) -> None:
         """Report the failure once: it persists until the operator acts."""
         if why != self.unfit:
             self._say(
@@ -153,7 +158,7 @@ class Child:
         self.unfit = why
         self._changed()
 
-    async def _live(self) -> int:
+    async def _run_once(self) -> int:
         """Run the process once. Returns its exit code, or the negated signal number."""
         descriptor = os.open(self.command.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
         try:
@@ -188,7 +193,9 @@ class Child:
         self._changed()
 
     def _report(self, code: int, pause: float) -> None:
-        name, log = self.command.name, self.command.log
+        """Tell the user how the process ended, and when it starts again."""
+        name = self.command.name
+        log = self.command.log
         when = f"in {pause:g} s" if pause else "now"
         if self._backoff.looping:
             self._say(f"{name} has died {self._backoff.deaths} times; look at {log}.")

@@ -1,4 +1,4 @@
-"""The certificates of `trizone up --tls`."""
+"""Creates the certificates of `trizone up --tls`, and names them in each process's settings."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ HOSTS = ("localhost", "127.0.0.1", "::1")
 
 
 def make_certificates(folder: Path, cluster_id: str, host: str = HOST) -> None:
-    """An authority, if the folder has none, and new certificates for all roles and for HTTPS. Raises CommandError."""
+    """Issue new certificates for all roles and for HTTPS, after creating a missing authority. Raises CommandError."""
     from trizone.toolkit.local.certificates import (
         HTTPS,
         new_authority,
@@ -33,12 +33,13 @@ def make_certificates(folder: Path, cluster_id: str, host: str = HOST) -> None:
     authority, identity = read_authority(folder)
     for role in (ROUTER, STORAGE_NODE, AUTO_ADMIN, OPERATOR):
         write_pair(folder, role, new_certificate(authority, identity, role, role, (), now()))
-    hosts = list(dict.fromkeys([*HOSTS, socket.gethostname() if host == ALL_ADDRESSES else host]))
+    public_host = socket.gethostname() if host == ALL_ADDRESSES else host
+    hosts = list(dict.fromkeys([*HOSTS, public_host]))
     write_pair(folder, HTTPS, new_certificate(authority, identity, HTTPS, HTTPS, hosts, now()))
 
 
 def secured(member: ProcessSpec, folder: Path) -> ProcessSpec:
-    """The member with the certificates of its role."""
+    """Return the process with its role's certificates in its settings. A router's record is marked as HTTPS."""
     settings = msgspec.structs.replace(member.settings, **files_of(folder, member.record.role))
     if isinstance(settings, RouterSettings):
         settings = msgspec.structs.replace(

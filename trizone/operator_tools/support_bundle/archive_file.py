@@ -1,4 +1,4 @@
-"""Writes a bundle's files as one compressed tar file, which only its owner can read."""
+"""Writes a support bundle's files as one compressed tar file, which only its owner can read."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from trizone.cluster.system.files import sync_file
 from trizone.errors import CommandError, explaining_os_errors
 
 COMPRESSION_LEVEL: Final = 6
-"""That of the program gzip. Python's default takes several times as long."""
+"""The default of the program gzip. Python's default takes several times as long."""
 _NO_HARD_LINKS: Final = (errno.EPERM, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS)
 
 
@@ -50,7 +50,9 @@ def _pack(file: IO[bytes], files: Mapping[str, bytes], now: float) -> None:
     with tarfile.open(fileobj=file, mode="w:gz", compresslevel=COMPRESSION_LEVEL) as archive:
         for name, content in files.items():
             member = tarfile.TarInfo(name)
-            member.size, member.mtime, member.mode = len(content), int(now), 0o600
+            member.size = len(content)
+            member.mtime = int(now)
+            member.mode = 0o600
             archive.addfile(member, io.BytesIO(content))
 
 

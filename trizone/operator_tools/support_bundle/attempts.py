@@ -1,4 +1,4 @@
-"""Asks a source that may fail or hang, and turns each failure into a sentence for the summary."""
+"""Asks a source that may fail or hang, and turns each failure into a sentence for a support bundle's summary."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The files of a bundle while it is collected, and the list of what it lacks. Pure."""
+"""The files of a support bundle while it is collected, and the list of what it lacks. Pure."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import msgspec
 from trizone.cluster.shown_settings import without_url_credentials
 
 BYTES_MAX: Final = 256 << 20
-"""Of all files but the summary, before compression."""
+"""The limit on the total size of all files but the summary, before compression."""
 NAME_LENGTH_MAX: Final = 60
 REASON_LENGTH_MAX: Final = 500
 
@@ -39,7 +39,10 @@ class ProcessSummary:
 
 
 class BundleContents:
-    """`files` are by path. `feature_levels` are by the region's folder, and None where no catalog was received."""
+    """Everything that has been collected so far, in memory.
+
+    `files` are by path. `feature_levels` are by the region's folder, and None where no catalog was received.
+    """
 
     def __init__(self, bytes_max: int = BYTES_MAX) -> None:
         self.files: dict[str, bytes] = {}

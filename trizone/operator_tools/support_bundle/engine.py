@@ -1,4 +1,4 @@
-"""Collects all regions of a cluster at once, and writes the bundle."""
+"""Runs `trizone support-bundle`: collects the state of all regions of a cluster at once, and writes the bundle."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, Progr
 
 @dataclass(frozen=True)
 class BundleOptions:
-    """`output` is a new file, or a folder for one. The cluster's processes have `timeout_s` in all."""
+    """The command's options. `output` is a new file, or a folder for one. `timeout_s` limits the whole collection."""
 
     output: Path
     timeout_s: float
@@ -51,7 +51,8 @@ def write_support_bundle(
     on_progress(ProgressEvent("status", f"Asking the cluster's processes, for up to {options.timeout_s:g} s"))
     try:
         asyncio.run(_collect(regions))
-        write_archive(path, name, summary_files(contents, now) | dict(sorted(contents.files.items())), now)
+        files = summary_files(contents, now) | dict(sorted(contents.files.items()))
+        write_archive(path, name, files, now)
     finally:
         on_progress(NO_STATUS)
     return WrittenBundle(path, contents.processes, sorted(contents.missing))

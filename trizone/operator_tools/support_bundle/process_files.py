@@ -1,4 +1,4 @@
-"""Turns what one process has told into its files and its line in the summary."""
+"""Adds one process's settings, metrics and version to a support bundle, and records what is missing."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ _CUT: Final = f"Only their first {METRICS_BYTES_MAX >> 20} MiB are included."
 
 @dataclass(frozen=True)
 class ProcessAnswers:
-    """Without a report, `scraped` comes from the metrics port, and `settings` from the file of `trizone up`."""
+    """What was collected from one process: its own report, or substitutes for it.
+
+    Without a report, `scraped` comes from the metrics port, and `settings` from the file of `trizone up`.
+    """
 
     report: ProcessReport | NoAnswer
     scraped: bytes | NoAnswer = b""
@@ -26,12 +29,16 @@ class ProcessAnswers:
 
 def add_process(contents: BundleContents, folder: str, process: ProcessRecord, answers: ProcessAnswers) -> None:
     """Add the settings, metrics and version of a process, and list those that are missing."""
-    if isinstance(report := answers.report, NoAnswer):
+    report = answers.report
+    if isinstance(report, NoAnswer):
         level = _add_substitutes(contents, folder, answers, report.reason)
-        version, answered = None, isinstance(answers.scraped, bytes)
+        version = None
+        answered = isinstance(answers.scraped, bytes)
     else:
         _add_report(contents, folder, report)
-        version, level, answered = report.version, report.supported_feature_level, True
+        version = report.version
+        level = report.supported_feature_level
+        answered = True
     contents.processes.append(ProcessSummary(folder, process.role, process.address, answered, version, level))
 
 

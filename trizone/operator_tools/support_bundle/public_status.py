@@ -1,4 +1,4 @@
-"""Removes from a cluster's status all that can hold an item's key or value. Pure."""
+"""Removes from a cluster's status all that can hold an item's key or value, for a support bundle. Pure."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def _partition(partition: PartitionStatus) -> dict[str, object]:
 
 
 def _job(job: Job) -> dict[str, object]:
-    """Leave out the checkpoints, which are keys, and the note and details, which may quote an imported row."""
+    """Return a job without its checkpoints (they are keys) or its note and details, which may quote an imported row."""
     has_code = job.state == "FAILED" and re.fullmatch(r"[A-Z][A-Za-z0-9]+", job.failure_code)
     return {
         "kind": job.kind,

@@ -1,4 +1,7 @@
-"""Finds the processes of one region, and asks them all at once.
+"""Finds the processes of one region, and collects their part of a support bundle from all of them at once.
+
+The *target* is how the user has named the cluster: by a data directory, settings files or an endpoint. The last two may
+name a router, the *named router*. A process's *report* has its version, settings and metrics.
 
 The status gets half of the time, because it names the processes. Each of them then gets a quarter for its report, and
 if that fails, another for its metrics port. The routers' requests and audit records get the time left.
@@ -54,6 +57,8 @@ class _Listed(NamedTuple):
 
 
 class _ReachedRouter(NamedTuple):
+    """A router that has answered with its report."""
+
     client: RouterClient
     report: ProcessReport
 
@@ -62,16 +67,17 @@ class _ReachedRouter(NamedTuple):
 
 
 class RegionCollector:
-    """Adds a region's folder to `contents`. Only its constructor raises ClientError, for an unusable target."""
+    """The collector of one region's folder. Only its constructor raises ClientError, for an unusable target."""
 
     def __init__(self, client: ClusterClient, contents: BundleContents, timeout_s: float) -> None:
         self._client = client
         self._contents = contents
         self._timeout_s = timeout_s
-        self._status_timeout_s, self._source_timeout_s = timeout_s / 2, timeout_s / 4
+        self._status_timeout_s = timeout_s / 2
+        self._source_timeout_s = timeout_s / 4
         self._settings = None if isinstance(client.target, Endpoint) else client.settings
         if self._settings:
-            operator_security(self._settings)
+            operator_security(self._settings)  # raises now if the credentials are unusable
         self._launched = client.launched_processes()
         self._cluster_id = self._settings.cluster_id if self._settings else ""
         self._transport: Transport | None = None
@@ -102,7 +108,8 @@ class RegionCollector:
 
     def _find_named_router(self) -> _ReachedRouter | None:
         """Ask the router that the target names. It answers even if auto-admin cannot list the routers."""
-        settings, target = self._settings, self._client.target
+        settings = self._settings
+        target = self._client.target
         has_address = isinstance(settings, RouterSettings) and not settings.listen.endswith(":0")
         if isinstance(target, Path) or (isinstance(target, SettingsFiles) and not has_address):
             return None
@@ -134,7 +141,9 @@ class RegionCollector:
         """Yield all processes but the routers."""
         listed = self._launched or (status.processes if status else ())
         yield from (process for process in listed if process.role != ROUTER)
-        for address in () if self._launched else self._replicators():
+        if self._launched:  # the launcher's list includes the replicator
+            return
+        for address in self._replicators():
             yield ProcessRecord(f"{REPLICATOR} {address}", REPLICATOR, "", None, None, address, "")
 
     def _routers(self, status: Status | None) -> list[_Listed]:
@@ -143,11 +152,16 @@ class RegionCollector:
             return [_Listed(process, process.address) for process in self._launched if process.role == ROUTER]
         listed = [process for process in status.processes if process.role == ROUTER] if status else []
         routers = list(map(_Listed, listed, status.own_addresses if status else ()))
-        if isinstance(named := self._named, _ReachedRouter) and not any(map(named.is_process, listed)):
-            name, address = str(named.report.settings.get("name")), named.client.endpoint.address
+        named = self._named
+        settings = self._settings
+        if isinstance(named, _ReachedRouter) and not any(map(named.is_process, listed)):
+            name = str(named.report.settings.get("name"))
+            address = named.client.endpoint.address
             routers.append(_Listed(ProcessRecord(name, ROUTER, "", None, named.report.pid, address, ""), address))
-        elif not routers and named and isinstance(settings := self._settings, RouterSettings):
-            address, metrics = (advertised(each) or each for each in (settings.listen, settings.metrics_listen))
+        elif not routers and named and isinstance(settings, RouterSettings):
+            # The named router did not answer, so only its settings describe it.
+            address = advertised(settings.listen) or settings.listen
+            metrics = advertised(settings.metrics_listen) or settings.metrics_listen
             routers.append(_Listed(ProcessRecord(settings.name, ROUTER, "", None, None, address, metrics), address))
         return routers
 
@@ -161,7 +175,8 @@ class RegionCollector:
 
     async def _add_service(self, region: str, process: ProcessRecord) -> None:
         if not self._shares_process_with_router(process):
-            await self._add_process(region, process, await attempt(self._report(process), self._source_timeout_s))
+            report = await attempt(self._report(process), self._source_timeout_s)
+            await self._add_process(region, process, report)
 
     async def _add_process(self, region: str, process: ProcessRecord, report: ProcessReport | NoAnswer) -> None:
         folder = self._contents.new_folder(process.name, region)
@@ -180,11 +195,13 @@ class RegionCollector:
         if self._transport is None:
             return await in_thread(lambda: sources.report_through(self._client.router, timeout_s, process.address))
         message = self._cluster_id.encode()
-        if not (answer := await self._transport.call(process.address, METHODS[process.role], message, 2 * timeout_s)):
+        answer = await self._transport.call(process.address, METHODS[process.role], message, 2 * timeout_s)
+        if not answer:
             raise UnreachableError(f"The process at {process.address} belongs to another cluster.")
         return msgspec.json.decode(answer, type=ProcessReport)
 
     async def _add_routers(self, region: str, routers: Sequence[_Listed], deadline: float) -> None:
+        """Add each router's files, and the requests and audit records that the routers keep in memory."""
         found = await asyncio.gather(*(self._reach_router(*each) for each in routers))
         reports = [each if isinstance(each, NoAnswer) else each.report for each in found]
         clients = [each.client for each in found if not isinstance(each, NoAnswer)]
@@ -211,7 +228,10 @@ class RegionCollector:
             self._contents.lacks(region, part, problem)
 
     async def _reach_router(self, process: ProcessRecord, own_address: str) -> _ReachedRouter | NoAnswer:
-        """Prefer the router's own address, because a shared one may lead to a frozen router next time."""
+        """Return a router's client and report, falling back to the named router if that is the same process.
+
+        Its own address is preferred, because a shared one may lead to a frozen router next time.
+        """
         found = await self._ask(lambda: self._find_router(process, own_address))
         named = self._named
         is_named = isinstance(named, _ReachedRouter) and named.is_process(process)

@@ -1,4 +1,4 @@
-"""The blocking ways to read one process: its router's routes, its metrics port, and its file under `trizone up`."""
+"""Reads one process for a support bundle: through a router, its metrics port or its settings file. All calls block."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def launched_settings(data: Path, name: str) -> dict[str, object] | None:
 
 
 def is_loopback(address: str) -> bool:
-    """Return whether host:port means another process on each machine."""
+    """Return whether host:port is a loopback or wildcard address, which is valid only on its own machine."""
     host = address.rpartition(":")[0].strip("[]")
     try:
         ip_address = ipaddress.ip_address(host)

@@ -1,4 +1,4 @@
-"""The first file to read in a bundle: who answered, with which version, and what is missing."""
+"""Writes the summary of a support bundle: which processes answered, with which version, and what is missing."""
 
 from __future__ import annotations
 
