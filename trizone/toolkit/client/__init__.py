@@ -1,4 +1,9 @@
-"""The operators' client of a running cluster, under the command line, the console and `trizone.Cluster`."""
+"""The clients with which the command line, the console and `trizone.Cluster` call a running cluster.
+
+Start with `cluster_client`, which reaches a whole cluster, and `target`, which says how users name one. `dynamo_client`
+speaks DynamoDB's API; `router_client` extends it for Trizone, and `endpoint_client` for any other server.
+`status_model` computes what `trizone status` shows. Most other modules serve one feature, such as stacks or users.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def connect(target: Target, variables: Mapping[str, str] | None = None) -> ClusterClient:
-    """A client, which calls nothing until it is used. `variables` override the AWS variables in the environment."""
+    """Return a client, which calls nothing until it is used. `variables` override the environment's AWS variables."""
     from trizone.toolkit.client.cluster_client import ClusterClient  # late, so that `trizone --help` is quick
 
     return ClusterClient(target, variables or {})

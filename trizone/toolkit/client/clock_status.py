@@ -1,4 +1,8 @@
-"""Finds the clocks that need an operator in the storage nodes' reports, and describes them. No I/O."""
+"""Finds the clocks that need an operator in the storage nodes' reports, and describes them. No I/O.
+
+The *region's time* is the one on which the clocks of two zones agree. While there is none, processes postpone deleting
+data by its age, because a wrong clock could delete it early. `trizone status` shows both problems.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +35,7 @@ def clock_problems(reports: Iterable[node_pb2.Report]) -> tuple[ClockProblem, ..
     """Return the problems in the newest state of each process, ordered by name."""
     oldest_first = sorted((state for report in reports for state in report.clocks), key=lambda state: -state.age_s)
     newest = {state.process: state for state in oldest_first}
+    # `or 0.0` turns a rounded -0.0 into 0.0.
     clocks = (
         ClockProblem(process, _verdict(state), round(state.offset_s, 1) or 0.0, deletions_wait(state))
         for process, state in sorted(newest.items())

@@ -1,4 +1,9 @@
-"""The client of one running cluster. With its settings it calls the processes directly, and otherwise a router."""
+"""The client with which operators' commands reach one running cluster.
+
+Its *target* is the data directory of `trizone up`, the settings files of a process, or an endpoint. The first two give
+it the cluster's settings, so it calls the processes directly. With an endpoint it asks a router to do that, and some
+commands are unavailable. A *survey* is the raw reports of all processes, from which the status is computed.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +54,10 @@ _Result = TypeVar("_Result")
 
 
 class ClusterClient:
-    """Its methods block, and they and its properties raise ClientError."""
+    """A blocking client of one cluster. Its methods and properties raise ClientError.
+
+    `variables` override the environment's AWS variables.
+    """
 
     def __init__(self, target: Target, variables: Mapping[str, str]) -> None:
         self._single_process = _single_process_in(target)
@@ -57,7 +65,7 @@ class ClusterClient:
         self._variables = variables
 
     def regions(self) -> list[ClusterClient]:
-        """This client, or one for each running region in the data directory of `trizone up --regions`."""
+        """Return this client, or one for each running region in the data directory of `trizone up --regions`."""
         if not isinstance(self.target, Path):
             return [self]
         with typed_errors():
@@ -79,7 +87,7 @@ class ClusterClient:
 
     @cached_property
     def router_settings(self) -> RouterSettings:
-        """Users and backups need them, for the key file and the archive."""
+        """A router's settings, which commands on users and backups need for the key file and the archive."""
         if self._single_process:
             raise SetupError("This command does not work on trizone up --single-process; use --ephemeral.")
         if isinstance(self.target, Endpoint):
@@ -96,7 +104,8 @@ class ClusterClient:
         """Each router of `trizone up`, the endpoint in a router's settings, or the routers that a survey finds."""
         if isinstance(self.target, Endpoint):
             return [RouterClient(self.target, self._variables)]
-        settings, run = self.settings, self._run_file()
+        settings = self.settings
+        run = self._run_file()
         if run is None and isinstance(settings, RouterSettings) and not settings.listen.endswith(":0"):
             addresses = [_reachable(settings.listen)]
         elif run is None:
@@ -106,10 +115,10 @@ class ClusterClient:
         if not addresses:
             raise UnreachableError(f"No router of cluster {settings.cluster_id} is known; name one with --endpoint.")
         routers = [self.router_at(address) for address in addresses]
-        return routers if run else _own(routers, settings.cluster_id)
+        return routers if run else _routers_of_cluster(routers, settings.cluster_id)
 
     def router_at(self, address: str) -> RouterClient:
-        """A client of the cluster's router at host:port. It has not been called yet."""
+        """Return a client of the cluster's router at host:port. It has not been called yet."""
         if isinstance(self.target, Endpoint):
             return RouterClient(parse_endpoint(address)._replace(scheme=self.target.scheme), self._variables)
         settings = self.settings
@@ -119,8 +128,9 @@ class ClusterClient:
         return RouterClient(parse_endpoint(_scheme(settings) + address), {**variables, **self._variables})
 
     def launched_processes(self) -> Sequence[ProcessRecord]:
-        """The processes of `trizone up`, without calling any. Other targets have none."""
-        return run.processes if (run := self._run_file()) else ()
+        """Return the processes of `trizone up`, without calling any. Other targets have none."""
+        run = self._run_file()
+        return run.processes if run else ()
 
     @property
     def router(self) -> RouterClient:
@@ -128,12 +138,13 @@ class ClusterClient:
         return self.routers[0]
 
     def endpoint(self) -> Endpoint:
-        """The endpoint for applications, which all routers of `trizone up` share."""
-        return parse_endpoint(run.endpoint) if (run := self._run_file()) else self.router.probe()
+        """Return the endpoint for applications, which all routers of `trizone up` share."""
+        run = self._run_file()
+        return parse_endpoint(run.endpoint) if run else self.router.probe()
 
     @contextmanager
     def api(self) -> Iterator[RouterClient]:
-        """A router that answers, for DynamoDB's API. An ApiError that leaves the block becomes a ClientError."""
+        """Yield a router that answers, for DynamoDB's API. An ApiError in the block becomes a ClientError."""
         with closing(RouterClient(self.router.probe(), self.router.variables)) as client:
             try:
                 yield client
@@ -142,7 +153,7 @@ class ClusterClient:
                 raise client_error(error, advice if error.type in UNSIGNED else "") from None
 
     def survey(self, path: str = PATH) -> Survey:
-        """What the processes say about themselves. `path` is the page to read if a router has to ask them."""
+        """Collect the reports of all processes. `path` is the page to read if a router has to ask them."""
         if isinstance(self.target, Endpoint):
             return self.router.ask(Survey, "GET", path)
         admins, nodes = self._addresses()
@@ -157,11 +168,11 @@ class ClusterClient:
         return survey
 
     def status(self, path: str = PATH) -> Status:
-        """The survey, evaluated."""
+        """Take a survey, and return the status that it shows."""
         return self.evaluate(self.survey(path))
 
     def evaluate(self, survey: Survey) -> Status:
-        """The status that a survey of this cluster shows."""
+        """Return the status that a survey of this cluster shows."""
         if isinstance(self.target, Endpoint):
             try:
                 return status_of(str(self.router.endpoint), survey)
@@ -174,17 +185,17 @@ class ClusterClient:
         return status_of(endpoint, survey)
 
     def run(self, command: AdminCommand[_Result]) -> _Result:
-        """The result of one of `trizone.cluster.clients.commands`."""
+        """Run one of `trizone.cluster.clients.commands`, and return its result."""
         return self.router.run(command) if isinstance(self.target, Endpoint) else self.with_admin(command.run)
 
     def follow_job(self, job_id: str, progress: Callable[[Job], None]) -> Job:
-        """The job once it has ended. `progress` gets each state before that."""
+        """Wait until a job has ended, and return it. `progress` gets each state before that."""
         if not isinstance(self.target, Endpoint):
             return self.with_admin(lambda admin: follow_job(admin.run, job_id, progress))
         return asyncio.run(follow_job(lambda command: asyncio.to_thread(self.router.run, command), job_id, progress))
 
     def with_admin(self, work: Callable[[AdminConnection], Awaitable[_Result]]) -> _Result:
-        """Run `work` in `admin`'s block."""
+        """Run `work` with a connection to auto-admin on a new event loop, and return its result."""
 
         async def connected() -> _Result:
             async with self.admin() as admin:
@@ -194,7 +205,7 @@ class ClusterClient:
 
     @asynccontextmanager
     async def admin(self) -> AsyncIterator[AdminConnection]:
-        """Auto-admin, called with the settings. An ApiError that leaves the block becomes a ClientError."""
+        """Yield a direct connection to auto-admin. An ApiError that leaves the block becomes a ClientError."""
         async with operator_transport(self.settings) as transport:
             addresses = self.router_settings.auto_admins if isinstance(self.target, Path) else self._addresses()[0]
             client = AdminClient(transport, addresses)
@@ -204,23 +215,23 @@ class ClusterClient:
                 raise client_error(error) from None
 
     def users(self, key_file: Path | None = None) -> UsersClient:
-        """The users, which no router manages. `key_file` replaces the cluster's."""
+        """Return a client for the cluster's users, which needs its settings. `key_file` replaces the cluster's."""
         return UsersClient(self.with_admin, key_file_of(self.router_settings, key_file))
 
     def links(self) -> dict[str, Any]:
-        """Each region's regions.StatusReply; None if its replicator does not answer."""
+        """Return each region's replication status (`regions_pb2.StatusReply`), or None if its replicator is silent."""
         if isinstance(self.target, Endpoint):
             return replicators.links_through(self.router)
         return asyncio.run(replicators.links(self.target))
 
     def compare(self, table: str) -> dict[str, regions_pb2.CompareReply]:
-        """Have each region compare a global table with the others, and mend it."""
+        """Have each region compare a global table with the others, and repair it."""
         if isinstance(self.target, Endpoint):
             raise needs_settings(self.target, "name a replicator's settings with --config")
         return asyncio.run(replicators.compare(self.target, table))
 
     def _run_file(self) -> RunFile | None:
-        """None unless the target is a data directory."""
+        """Return the list of processes that `trizone up` has written, or None unless the target is a data directory."""
         if not isinstance(self.target, Path):
             return None
         with typed_errors():
@@ -229,7 +240,7 @@ class ClusterClient:
         return run
 
     def _addresses(self) -> tuple[Sequence[str], Sequence[str]]:
-        """The auto-admins and storage nodes that the run file or the settings name."""
+        """Return the addresses of the auto-admins and storage nodes that the run file or the settings name."""
         settings = self.settings
         if run := self._run_file():
             admins = [each.address for each in run.processes if each.role == "autoadmin"]
@@ -245,7 +256,7 @@ class ClusterClient:
 
 
 def _file_users(settings: Settings) -> list[User]:
-    """The users of a router's credentials file, if this process may read it."""
+    """Return the users of a router's credentials file, if this process may read it."""
     if isinstance(settings, RouterSettings) and settings.credentials_file:
         from trizone.cluster.security.credentials_file import read_credentials
 
@@ -255,10 +266,12 @@ def _file_users(settings: Settings) -> list[User]:
 
 
 def _unmatched_denies(settings: Settings, file_users: Sequence[User], catalog: CatalogUpdate) -> list[str]:
-    """Check the policies that have a Deny. Only a router's settings tell the account and the regions."""
+    """Describe each Deny in a policy that never matches. Only a router's settings tell the account and the regions."""
     users = (user_from_wire(each).user for each in catalog.users if may_have_denies(each.definition.decode()))
     tables = (decode_table(each.definition) for each in catalog.tables if may_have_denies(each.definition.decode()))
-    if not (policies := [each for each in named_policies((*file_users, *users), tables) if may_have_denies(each[1])]):
+    all_policies = named_policies((*file_users, *users), tables)
+    policies = [each for each in all_policies if may_have_denies(each[1])]
+    if not policies:
         return []
     from trizone.router.introspection import unmatched_denies  # slow, because it loads every API
 
@@ -268,16 +281,24 @@ def _unmatched_denies(settings: Settings, file_users: Sequence[User], catalog: C
 
 
 def _single_process_in(target: Target) -> Endpoint | None:
-    """The endpoint, if a test server runs in this directory: its services have no ports of their own."""
+    """Return the endpoint if a test server runs in this directory: its services have no ports of their own."""
+    if not isinstance(target, Path):
+        return None
+    directory = DataDirectory(target)
     with suppress(CommandError):
-        if isinstance(target, Path) and (run := DataDirectory(target).run_file()) and run.is_single_process:
-            return parse_endpoint(run.endpoint) if DataDirectory(target).in_use() else None
+        run = directory.run_file()
+        if run and run.is_single_process and directory.in_use():
+            return parse_endpoint(run.endpoint)
     return None
 
 
-def _own(routers: list[RouterClient], cluster_id: str) -> list[RouterClient]:
-    """An address such as 127.0.0.1:8000 leads to another cluster on another machine, or once its own has stopped."""
-    own, errors = [], []
+def _routers_of_cluster(routers: list[RouterClient], cluster_id: str) -> list[RouterClient]:
+    """Return the routers that belong to the cluster. Raises the first one's error if none does.
+
+    An address such as 127.0.0.1:8000 leads to another cluster on another machine, or once its own has stopped.
+    """
+    own = []
+    errors = []
     for router in routers:
         try:
             router.check_cluster(cluster_id)
@@ -294,8 +315,10 @@ def _reachable(listen: str) -> str:
 
 
 def _scheme(settings: Settings) -> str:
-    """Only a router's settings tell it."""
-    return f"http{'s' if settings.https_certificate else ''}://" if isinstance(settings, RouterSettings) else ""
+    """Return the prefix of the routers' URLs, or "" if it is unknown: only a router's settings tell it."""
+    if not isinstance(settings, RouterSettings):
+        return ""
+    return "https://" if settings.https_certificate else "http://"
 
 
 async def survey_as_operator(

@@ -12,7 +12,7 @@ from trizone.toolkit.client.target import Endpoint
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 
 _AWS_REQUEST_ID_END: Final = "KQNSO5AEMVJF66Q9ASUAAJG"
-"""Of DynamoDB's responses in public logs from 2018 to 2025, which also have the header `Server: Server`."""
+"""How DynamoDB's request ids end in public logs from 2018 to 2025. Those responses also have `Server: Server`."""
 
 
 def server_kind(host: str, headers: Mapping[str, str] = {}) -> Literal["aws", "trizone", "other"]:

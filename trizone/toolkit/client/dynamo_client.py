@@ -48,7 +48,7 @@ RetryCallback: TypeAlias = Callable[[ApiError], None]
 
 
 class DynamoClient:
-    """Calls one endpoint, from any number of threads. Its methods raise ApiError.
+    """A client of one endpoint, for any number of threads. Its methods raise ApiError.
 
     Requests are signed if there are AWS credentials. `variables` override the environment's, and later changes of both
     apply. Throttling is retried without limit, and other temporary failures for about ten seconds. An `interactive`
@@ -68,7 +68,8 @@ class DynamoClient:
         if interactive:
             self.failures_max = 2
         self._idle: deque[http.client.HTTPConnection] = deque()
-        self._closed, self._closing_message = threading.Event(), ""
+        self._closed = threading.Event()
+        self._closing_message = ""
 
     def call(
         self, operation: str, request: Mapping[str, Any] = {}, on_retry: RetryCallback | None = None, /, **members: Any
@@ -84,12 +85,14 @@ class DynamoClient:
 
         The cursor is stored in `request`. The caller may change its other members, such as Limit, between pages.
         """
-        last_name, start_name = f"LastEvaluated{cursor}", f"ExclusiveStart{cursor}"
+        last_name = f"LastEvaluated{cursor}"
+        start_name = f"ExclusiveStart{cursor}"
         if cursor == "NextToken":
             last_name = start_name = cursor
         while True:
             page = self.call(operation, request, on_retry)
-            if (last := page.get(last_name)) and last == request.get(start_name):
+            last = page.get(last_name)
+            if last and last == request.get(start_name):
                 raise self._protocol_error(f"{self.endpoint} answers {operation} with the same page again and again.")
             yield page
             if not last:
@@ -140,11 +143,11 @@ class DynamoClient:
         return self._send(SERVICE, "POST", "/", headers, request, on_retry)
 
     def send_rest(self, service: str, method: str, path: str, request: Mapping[str, Any] | None) -> bytes:
-        """Do as `send`, for the REST-JSON API with this signing name."""
+        """Send a request to the REST-JSON API with the signing name `service`, and return the response's body."""
         return self._send(service, method, path, {"content-type": "application/json"}, request)
 
     def send_form(self, service: str, form: bytes) -> bytes:
-        """Do as `send`, for the Query API with this signing name, which answers in XML."""
+        """Send a form to the Query API with the signing name `service`, and return the response's XML."""
         headers = {"content-type": _FORM, "amz-sdk-invocation-id": str(uuid.uuid4())}
         return self._send(service, "POST", "/", headers, form)
 
@@ -170,13 +173,15 @@ class DynamoClient:
         request: Mapping[str, Any] | bytes | None,
         on_retry: RetryCallback | None = None,
     ) -> bytes:
+        """Send a request with retries, and return the response's body. Throttling has a backoff of its own."""
         try:
             body = orjson.dumps(request) if isinstance(request, Mapping) else request or b""
         except orjson.JSONEncodeError as error:
             raise validation(f"A name or value cannot be sent: {error}") from None
         failures = Backoff(FIRST_DELAY_S, DELAY_MAX_S, _JITTER)
         throttles = Backoff(FIRST_DELAY_S, self.throttled_delay_max_s, _JITTER)
-        delay_s, deadline = 0.0, math.inf
+        delay_s = 0.0
+        deadline = math.inf  # when to give up on the current outage
         while True:
             self.pause(delay_s)
             try:
@@ -184,17 +189,21 @@ class DynamoClient:
             except ApiError as error:
                 failed_at = time.monotonic()
                 if error.type in THROTTLED and not self._interactive:
-                    delay_s, deadline = throttles.next(), math.inf
+                    delay_s = throttles.next()
+                    deadline = math.inf
                 else:
-                    delay_s, deadline = failures.next(), min(deadline, failed_at + self.outage_timeout_s)
+                    delay_s = failures.next()
+                    deadline = min(deadline, failed_at + self.outage_timeout_s)
                     is_outage = failures.retries >= self.failures_max or failed_at > deadline
-                    if is_outage or not self._may_retry(error, headers.get("x-amz-target", "").rpartition(".")[2]):
+                    operation = headers.get("x-amz-target", "").rpartition(".")[2]
+                    if is_outage or not self._may_retry(error, operation):
                         raise
                 if on_retry:
                     on_retry(error)
                     deadline += time.monotonic() - failed_at  # the callback's wait is not part of the outage
 
     def _may_retry(self, error: ApiError, operation: str) -> bool:
+        """Return whether a retry after this error is safe and may succeed."""
         if error.reason is Reason.MAY_REPEAT:  # these leave the same item when they are applied twice
             return operation in ("PutItem", "DeleteItem", "BatchWriteItem")
         if error.reason is Reason.REPLY_TRIMMED:  # each retry would be recognised, and get this error again
@@ -202,6 +211,7 @@ class DynamoClient:
         return error.status >= 500 or error.type == "ReplicatedWriteConflictException"
 
     def _protocol_error(self, sentence: str) -> Exception:
+        """Return the error for a server that breaks the protocol. A subclass may choose another type."""
         return validation(sentence)
 
     def _try(self, service: str, method: str, path: str, headers: dict[str, str], body: bytes) -> bytes:
@@ -240,7 +250,8 @@ class DynamoClient:
         response = connection.getresponse()
         content = response.read()
         # The checksum covers the bytes as they were sent. http.client asks for no compression, and undoes none.
-        if (checksum := response.getheader("x-amz-crc32")) and checksum.strip() != str(zlib.crc32(content)):
+        checksum = response.getheader("x-amz-crc32")
+        if checksum and checksum.strip() != str(zlib.crc32(content)):
             raise http.client.HTTPException("the response does not match its CRC32 checksum")
         if response.status not in (200, 202):
             raise error_in(response.status, content, response.getheader(REASON_HEADER, ""))

@@ -25,6 +25,7 @@ _REQUIRED_MEMBERS: Final = {
     "DescribeTable": ("Table", dict),
     "Scan": ("Items", list),
 }
+"""By operation, the name and type of a member that every valid response has."""
 
 
 class EndpointError(CommandError):
@@ -32,7 +33,8 @@ class EndpointError(CommandError):
 
     def __init__(self, sentence: str, kind: str = "", reason: Reason | None = None) -> None:
         super().__init__(sentence, code=1)
-        self.kind, self.reason = kind, reason
+        self.kind = kind
+        self.reason = reason
 
 
 class EndpointClient(DynamoClient):
@@ -61,11 +63,14 @@ class EndpointClient(DynamoClient):
     ) -> None:
         super().__init__(endpoint, variables)
         self.identity = identity
-        self._operations, self._sleep, self._on_progress = operations, sleep, on_progress
-        self._signing_advice, self._throttling_advice = signing_advice, throttling_advice
+        self._operations = operations
+        self._sleep = sleep
+        self._on_progress = on_progress
+        self._signing_advice = signing_advice
+        self._throttling_advice = throttling_advice
         self._warned: set[str] = set()
         self.before_attempt: Callable[[str], None] = lambda _: None
-        """It gets the operation's name after all waits, just before each attempt is sent. It may raise."""
+        """A hook that gets the operation's name after all waits, just before each attempt is sent. It may raise."""
 
     def call(
         self, operation: str, request: Mapping[str, Any] = {}, on_retry: RetryCallback | None = None, /, **members: Any
@@ -88,8 +93,11 @@ class EndpointClient(DynamoClient):
             raise self._foreign() from None
         except ApiError as error:
             sentence = f"{operation} failed at {self.endpoint}: {error.message[:500].rstrip('. ')}."
-            advice = f" {self._signing_advice}" if error.type in UNSIGNED else ""
-            advice = " Renew the credentials." if error.type in _EXPIRED else advice
+            advice = ""
+            if error.type in _EXPIRED:
+                advice = " Renew the credentials."
+            elif error.type in UNSIGNED:
+                advice = f" {self._signing_advice}"
             raise EndpointError(sentence + advice, error.type, error.reason) from None
         member, kind = _REQUIRED_MEMBERS.get(operation, ("", object))
         if not isinstance(response.get(member), kind):
@@ -112,6 +120,7 @@ class EndpointClient(DynamoClient):
         return error.status >= 500 and error.status != 501  # emulators answer 501 for what they lack
 
     def _try(self, service: str, method: str, path: str, headers: dict[str, str], body: bytes) -> bytes:
+        """Make one attempt. If the SDK's credentials are refused, look them up again and make a second."""
         self.before_attempt(headers["x-amz-target"].rpartition(".")[2])
         self.variables = {**self.variables, **self.identity()}
         try:
@@ -147,6 +156,10 @@ def _size(value: dict[str, Any]) -> int:
             return 3 + sum(1 + _size(each) for each in content)
         if kind in ("SS", "NS", "BS"):
             return sum(_size({kind[0]: each}) for each in content)
-        if kind in ("S", "N", "B"):
-            return len(content.encode()) if kind == "S" else len(content) * (3 if kind == "B" else 2) // 4 + 1
+        if kind == "S":
+            return len(content.encode())
+        if kind == "N":
+            return len(content) // 2 + 1  # two digits a byte
+        if kind == "B":
+            return len(content) * 3 // 4 + 1  # base64
     return 1

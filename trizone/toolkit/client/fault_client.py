@@ -1,4 +1,4 @@
-"""Sets, lists and clears faults by their names. `trizone.faults.Faults` adds a method for each kind."""
+"""Sets, lists and clears injected faults by their names. `trizone.faults.Faults` adds a method for each kind."""
 
 from __future__ import annotations
 
@@ -65,9 +65,8 @@ class FaultClient:
     """The calls that all kinds of faults share. `Faults` describes the arguments."""
 
     def __init__(self, endpoint: str, credentials: tuple[str, str] | None = None, region: str | None = None) -> None:
-        from trizone.toolkit.client.router_client import (
-            RouterClient,  # late, because a suite's faults need no dependency
-        )
+        # Imported late, because test suites load this module without Trizone's dependencies.
+        from trizone.toolkit.client.router_client import RouterClient
         from trizone.toolkit.client.target import parse_endpoint
 
         variables = {"AWS_REGION": region} if region else {}
@@ -89,7 +88,8 @@ class FaultClient:
         Raises:
             FaultError: An argument is wrong, or the cluster cannot set the fault.
         """
-        if isinstance(key := options.get("key"), Mapping):
+        key = options.get("key")
+        if isinstance(key, Mapping):
             options["key"] = {name: key_option(value) for name, value in key.items()}
         return FaultHandle(self, self._add(kind, options))
 

@@ -1,4 +1,4 @@
-"""The credentials and region for an endpoint that may be DynamoDB itself."""
+"""Chooses the credentials and region for an endpoint that may be DynamoDB itself."""
 
 from __future__ import annotations
 
@@ -15,11 +15,22 @@ Identity: TypeAlias = Callable[[], dict[str, str]]
 """Gives the AWS variables for the next request, since temporary credentials are renewed. Raises CommandError."""
 _LOCAL_SUFFIXES = (".localhost", ".local", ".localdomain", ".internal", ".localhost.localstack.cloud")
 _AWS_DOMAINS = (
-    *("amazonaws.com", "api.aws", "amazonaws.com.cn", "api.amazonwebservices.com.cn"),
-    *("amazonaws.eu", "api.amazonwebservices.eu", "c2s.ic.gov", "api.aws.ic.gov", "sc2s.sgov.gov", "api.aws.scloud"),
-    *("cloud.adc-e.uk", "api.cloud-aws.adc-e.uk", "csp.hci.ic.gov", "api.aws.hci.ic.gov"),
+    "amazonaws.com",
+    "api.aws",
+    "amazonaws.com.cn",
+    "api.amazonwebservices.com.cn",
+    "amazonaws.eu",
+    "api.amazonwebservices.eu",
+    "c2s.ic.gov",
+    "api.aws.ic.gov",
+    "sc2s.sgov.gov",
+    "api.aws.scloud",
+    "cloud.adc-e.uk",
+    "api.cloud-aws.adc-e.uk",
+    "csp.hci.ic.gov",
+    "api.aws.hci.ic.gov",
 )
-"""Of all partitions, from botocore's partitions.json. Customers' load balancers and machines have names there too."""
+"""The domains of all AWS partitions, from botocore's partitions.json. Customers' own hosts have names there too."""
 _AWS_HOST = re.compile(
     r"(?:^|\.)(?:dynamodb|ddb)(?:-fips)?\.([a-z]{2,4}(?:-[a-z]+)+-[0-9]+)\.(?:vpce\.)?"
     rf"(?:{'|'.join(map(re.escape, _AWS_DOMAINS))})\.?$"
@@ -36,7 +47,8 @@ def is_local(host: str) -> bool:
 
 def aws_region_in(host: str) -> str | None:
     """Return the region in the name of one of DynamoDB's own hosts, and None for any other name."""
-    return found[1] if (found := _AWS_HOST.search(host.lower())) else None
+    found = _AWS_HOST.search(host.lower())
+    return found[1] if found else None
 
 
 def identity_for(source: Endpoint, region: str | None, key: str | None, profile: str | None, *, aws: bool) -> Identity:
@@ -66,10 +78,12 @@ def _from_sdk(profile: str | None, region: str | None) -> Identity:
 
 
 class SdkIdentity:
-    """The `Identity` that the AWS SDK finds. The SDK itself renews only credentials whose end it knows."""
+    """The `Identity` that the AWS SDK finds. The SDK itself renews only credentials whose expiry it knows."""
 
     def __init__(self, new_session: Callable[[], Any], region: str | None) -> None:
-        self._new_session, self._session, self._region = new_session, new_session(), region
+        self._new_session = new_session
+        self._session = new_session()
+        self._region = region
 
     def __call__(self) -> dict[str, str]:
         """Return the AWS variables for the next request."""

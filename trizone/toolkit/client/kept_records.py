@@ -32,14 +32,14 @@ from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint
 
 TIMEOUT_S: Final = 3.0
-"""For one answer. It exceeds the time for which a router waits for auto-admin."""
+"""The timeout for one answer. It exceeds the time for which a router waits for auto-admin."""
 SEARCH_S: Final = 5.0
 """No new round of polls at a shared address begins after this."""
 POLLS_PER_ROUTER: Final = 12
-"""Polls that land by chance then miss a given router once in 160,000 times."""
+"""With this many polls for each router, random load balancing misses a given router once in 160,000 times."""
 THREADS: Final = 8
 SEEN_MAX: Final = 64
-"""The most routers that a query names, to bound its length."""
+"""The most routers that a query names as already seen, to bound its length."""
 UNKNOWN_ROUTERS: Final = "Auto-admin did not list the routers, so there may be others."
 _Record = TypeVar("_Record")
 _Answer = TypeVar("_Answer")
@@ -82,15 +82,20 @@ class _RouterSearch(Generic[_Record]):
     """The state of one `collect`."""
 
     def __init__(self, pool: ThreadPoolExecutor, path: str, kind: type[KeptPage[_Record]], query: KeptQuery) -> None:
-        self._pool, self._path, self._kind, self._query = pool, path, kind, query
+        self._pool = pool
+        self._path = path
+        self._kind = kind
+        self._query = query
         self._pages: dict[RouterIdentity, list[_Record]] = {}
         self._errors: dict[str, ClientError] = {}  # by address
         self._entries: list[RouterClient] = []  # the given clients through which some router has answered
 
     def run(self, routers: Sequence[RouterClient]) -> Collected[_Record]:
+        """Poll the given routers, then the missing ones at their own addresses, and then the shared addresses."""
         self._entries = self._poll(routers)
         if not self._entries:  # a frozen or older router may share its address with others
-            self._entries = self._poll([*routers] * (THREADS // len(routers)))[:1]
+            repeated = list(routers) * (THREADS // len(routers))
+            self._entries = self._poll(repeated)[:1]
         if not self._entries:
             raise next(iter(self._errors.values()))
         listed = self._list_routers()
@@ -105,7 +110,8 @@ class _RouterSearch(Generic[_Record]):
     def _poll(self, routers: Sequence[RouterClient]) -> list[RouterClient]:
         """Ask all at once, and return those that have answered."""
         seen = ",".join(each.tag for each in list(self._pages)[:SEEN_MAX])
-        target, answering = replace(self._query, seen=seen).target(self._path), []
+        target = replace(self._query, seen=seen).target(self._path)
+        answering = []
         for router, answer in zip(routers, self._ask_all(routers, self._kind, target), strict=True):
             if isinstance(answer, ClientError):
                 self._errors[router.endpoint.address] = answer
@@ -121,11 +127,15 @@ class _RouterSearch(Generic[_Record]):
 
     def _list_routers(self) -> list[RouterIdentity] | None:
         """Return the routers that auto-admin knows, or None if it does not say."""
-        for count in (1, THREADS):
-            for answer in self._ask_all((self._entries * count)[:count], list[RouterIdentity] | None, ROUTERS_PATH):
+        for count in (1, THREADS):  # ask once, and if that fails, many times at once
+            for answer in self._ask_all(self._repeated_entries(count), list[RouterIdentity] | None, ROUTERS_PATH):
                 if not isinstance(answer, ClientError):
                     return None if answer is None else list(answer)
         return None
+
+    def _repeated_entries(self, count: int) -> list[RouterClient]:
+        """Return `count` of the clients that have answered, repeating them as needed."""
+        return (self._entries * count)[:count]
 
     def _own_clients(self, routers: Sequence[RouterIdentity]) -> list[RouterClient]:
         """Return a client for each of their addresses at which a router of this cluster answers."""
@@ -133,21 +143,25 @@ class _RouterSearch(Generic[_Record]):
         addresses = dict.fromkeys(address for each in routers for address in _addresses(each, entry.endpoint.host))
         urls = [f"{entry.endpoint.scheme}://{each}" for each in addresses if each not in self._errors]
         clients = [RouterClient(parse_endpoint(each), entry.variables) for each in urls]
-        own, *tags = self._pool.map(_cluster_tag, [entry, *clients]) if clients else [None]
+        if not clients:
+            return []
+        own, *tags = self._pool.map(_cluster_tag, [entry, *clients])
         return [client for client, tag in zip(clients, tags, strict=True) if own and tag == own]
 
     def _poll_shared(self, listed: Sequence[RouterIdentity] | None) -> None:
         """Poll the given addresses, which several routers may share, while some router may not have been met."""
-        deadline, polls = time.monotonic() + SEARCH_S, 0
+        deadline = time.monotonic() + SEARCH_S
+        polls = 0
         while polls < POLLS_PER_ROUTER * len(listed or self._pages) and time.monotonic() < deadline:
             if listed is not None and all(each.address in self._errors for each in self._missing(listed)):
                 return
-            self._poll((self._entries * THREADS)[:THREADS])
+            self._poll(self._repeated_entries(THREADS))
             polls += THREADS
 
     def _problems(self, listed: Sequence[RouterIdentity] | None) -> list[str]:
         """Return a sentence for each listed router and each given address that has not answered."""
-        errors, problems = dict(self._errors), []
+        errors = dict(self._errors)
+        problems = []
         has_met_older = any(isinstance(each, RefusedError) for each in errors.values())
         for router in self._missing(listed or ()):
             error = errors.pop(router.address, None) or errors.pop(router.advertised, None)
@@ -155,7 +169,10 @@ class _RouterSearch(Generic[_Record]):
             problems.append(f"Router {router} did not answer. {error or guess}")
         for entry in self._entries:
             errors.pop(entry.endpoint.address, None)
-        return [*problems, *map(str, errors.values()), *([UNKNOWN_ROUTERS] if listed is None else [])]
+        problems.extend(str(each) for each in errors.values())
+        if listed is None:
+            problems.append(UNKNOWN_ROUTERS)
+        return problems
 
 
 def _answer_or_error(ask: Callable[[], _Answer]) -> _Answer | ClientError:

@@ -1,4 +1,8 @@
-"""The connection by which a consumer in this process reaches a router."""
+"""Connects the consumer of an event source mapping, when it runs in a tool's process, to a router.
+
+A *consumer* passes a stream's records to a handler. It reads them and saves its progress through a *host*, which is in
+a router. `trizone.cluster.consumer.remote.RemoteHost` encodes those calls, and this module sends them over HTTP.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,10 @@ TIMEOUT_S: Final = 3 * WAIT_S
 
 
 class HostConnection:
-    """Carries the calls of a `RemoteHost`. It signs and trusts as a `RouterClient` does. `endpoint` has a scheme."""
+    """An asynchronous HTTP connection to the router at `endpoint`, which must have a scheme.
+
+    Credentials and trusted authorities come from the environment's AWS variables, which `variables` override.
+    """
 
     def __init__(self, endpoint: Endpoint, variables: Mapping[str, str]) -> None:
         self.environment = ChainMap(dict(variables), os.environ)
@@ -30,7 +37,8 @@ class HostConnection:
 
     async def send(self, uuid: str, method: str, body: bytes, *, signed: bool = True) -> bytes:
         """Call a method of the host of the mapping with this UUID, and return its encoded result. Raises ApiError."""
-        self._client.key = signing_key_in(self.environment) if signed else None  # `send` signs before it first waits
+        # Concurrent calls can share this attribute, because the client signs before its first await.
+        self._client.key = signing_key_in(self.environment) if signed else None
         try:
             return body_of(await self._client.send("PUT", f"{HOST_PATH}{uuid}/{method}", {}, body, TIMEOUT_S))
         except HttpError as error:

@@ -30,7 +30,7 @@ _Kind = TypeVar("_Kind", bound=Settings)
 
 
 def files_of(folder: Path, role: str) -> dict[str, str]:
-    """The settings that name the files of a role's certificate."""
+    """Return the settings that name the files of a role's certificate."""
     return {
         "tls_certificate": f"{folder}/{role}.pem",
         "tls_key": f"{folder}/{role}-key.pem",
@@ -39,8 +39,9 @@ def files_of(folder: Path, role: str) -> dict[str, str]:
 
 
 def operator_security(settings: Settings) -> Security:
-    """A command's credentials for the cluster with these settings. The operator's certificate is expected next to the
-    one that they name. Raises SetupError.
+    """Return a command's credentials for the cluster with these settings. Raises SetupError.
+
+    The operator's certificate is expected next to the one that the settings name.
     """
     if settings.tls_certificate:
         folder = Path(settings.tls_certificate).parent
@@ -66,7 +67,7 @@ def _login() -> str:
 
 @asynccontextmanager
 async def operator_transport(settings: Settings) -> AsyncIterator[GrpcTransport]:
-    """A transport with `operator_security`."""
+    """Yield a gRPC transport that authenticates as the operator, and close it afterwards."""
     transport = GrpcTransport(operator_security(settings))
     try:
         yield transport
@@ -77,7 +78,10 @@ async def operator_transport(settings: Settings) -> AsyncIterator[GrpcTransport]
 def settings_in(
     paths: Sequence[str], kinds: Sequence[type[_Kind]], variables: Mapping[str, str] | None = None
 ) -> _Kind:
-    """The settings in these files and `variables` or the environment, as the closest of `kinds`. Raises SetupError."""
+    """Read settings files, as the one of `kinds` that fits them best. Raises SetupError.
+
+    `variables`, or the environment if they are None, also supply settings.
+    """
     with typed_errors():
         return read_closest_settings(kinds, paths, os.environ if variables is None else variables)
 
@@ -90,4 +94,6 @@ def typed_errors() -> Iterator[None]:
     except SettingsError as error:
         raise SetupError(str(error)) from None
     except CommandError as error:
-        raise (UnreachableError if error.code == 1 else SetupError)(str(error)) from None
+        if error.code == 1:  # the exit code of a failure at run time, such as a stopped cluster
+            raise UnreachableError(str(error)) from None
+        raise SetupError(str(error)) from None

@@ -13,13 +13,16 @@ from trizone.toolkit.client.dynamo_client import THROTTLED, DynamoClient
 from trizone.toolkit.client.endpoint_client import PAGE_ITEMS_MAX, page_units, rough_size
 
 BURST_S: Final = 0.1
-"""Enough to make up for late wake-ups."""
+"""How many seconds' worth of units a bucket can save: enough to make up for late wake-ups."""
 CUT_INTERVAL_S: Final = 1.0
-"""Requests that were under way together are throttled together, and count as one signal."""
+"""The least time between two cuts of the rate. Concurrent requests are throttled together, and count once."""
 RECOVERY: Final = 1.05
 """The growth of the rate in a second. It takes 14 s to undo a cut."""
 PAGE_S: Final = 2.0
-"""Items that wait longer for their write meet more conflicts."""
+"""How long a page should take to process. Items that wait longer for their write meet more conflicts."""
+_PAGE_GROWTH_MAX: Final = 4
+_SLOW_PAGE_ITEMS_MIN: Final = 10.0
+"""Slow processing does not shrink a page below this."""
 
 
 def paced_pages(
@@ -41,11 +44,14 @@ def paced_pages(
     expected_units = 1.0
     bucket.take(expected_units)
     for page in client.pages("Scan", "Key", request, pace_retry):
-        units, items, began = page_units(page), page["Items"], bucket.now()
+        units = page_units(page)
+        items = page["Items"]
+        began = bucket.now()
         bucket.settle(units - expected_units)
         yield page
         if items:
-            size, share = sum(map(rough_size, items)), bucket.rate / request.get("TotalSegments", 1)
+            size = sum(map(rough_size, items))
+            share = bucket.rate / request.get("TotalSegments", 1)
             request["Limit"] = min(items_max, page_limit(len(items), size, bucket.now() - began, share))
             expected_units = units
         if page.get("LastEvaluatedKey"):
@@ -55,16 +61,19 @@ def paced_pages(
 def page_limit(items: int, size: int, seconds: float, units: float) -> int:
     """Return the Limit for a page of about `units`, given that `items` of `size` bytes took `seconds` to process."""
     affordable = items * max(1.0, units) * READ_UNIT_SIZE / max(size, 1)
-    timely = max(10.0, items * PAGE_S / max(seconds, 0.001))
-    return max(1, int(min(affordable, timely, 4 * items)))
+    timely = max(_SLOW_PAGE_ITEMS_MIN, items * PAGE_S / max(seconds, 0.001))
+    return max(1, int(min(affordable, timely, _PAGE_GROWTH_MAX * items)))
 
 
 class UnitBucket:
     """A token bucket that admits a request while it has no debt. Throttling halves its rate."""
 
     def __init__(self, limit: float, now: float) -> None:
-        self.limit = self.rate = limit
-        self._balance, self._filled, self._cut = 0.0, now, now - CUT_INTERVAL_S
+        self.limit = limit
+        self.rate = limit
+        self._balance = 0.0
+        self._filled_at = now
+        self._cut_at = now - CUT_INTERVAL_S
 
     def take(self, units: float, now: float) -> float:
         """Take the units and return 0, or return the seconds to wait before asking again."""
@@ -81,11 +90,14 @@ class UnitBucket:
     def throttled(self, now: float) -> None:
         """Halve the rate, because the endpoint throttled a request."""
         self._fill(now)
-        if now - self._cut >= CUT_INTERVAL_S:
-            self.rate, self._cut = max(1.0, self.rate / 2), now
+        if now - self._cut_at >= CUT_INTERVAL_S:
+            self.rate = max(1.0, self.rate / 2)
+            self._cut_at = now
 
     def _fill(self, now: float) -> None:
-        seconds, self._filled = now - self._filled, now
+        """Add the units earned since the last call, and let the rate recover."""
+        seconds = now - self._filled_at
+        self._filled_at = now
         self._balance = min(self._balance + seconds * self.rate, BURST_S * self.rate)
         self.rate = min(self.limit, self.rate * RECOVERY ** min(seconds, CUT_INTERVAL_S))
 
@@ -95,8 +107,10 @@ class SharedBucket:
 
     def __init__(self, limit: int, sleep: Callable[[float], None], now: Callable[[], float] = time.monotonic) -> None:
         self.now = now
-        self._bucket, self._sleep = UnitBucket(limit, now()), sleep
-        self._turn, self._lock = threading.Lock(), threading.Lock()
+        self._bucket = UnitBucket(limit, now())
+        self._sleep = sleep
+        self._turn = threading.Lock()  # held by the one thread that waits for units
+        self._lock = threading.Lock()  # guards the bucket, and is never held during a wait
 
     @property
     def rate(self) -> float:

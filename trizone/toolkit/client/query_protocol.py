@@ -1,4 +1,4 @@
-"""The client's side of CloudFormation's Query protocol: forms out, XML back."""
+"""Encodes requests and decodes responses of CloudFormation's Query protocol, which takes forms and returns XML."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from trizone.dynamo.errors import ApiError, validation
 
 
 def form_of(action: str, members: Mapping[str, Any]) -> bytes:
-    """Members that are None are left out. Raises ApiError."""
+    """Encode a request as a form. Members that are None are left out. Raises ApiError."""
     try:
         return urlencode(list(_fields("", {"Action": action, "Version": "2010-05-15", **members}))).encode()
     except UnicodeEncodeError:
@@ -19,17 +19,18 @@ def form_of(action: str, members: Mapping[str, Any]) -> bytes:
 
 
 def result_in(action: str, content: bytes) -> dict[str, Any]:
-    """The answer's members. All scalars are text, and an empty list is "". Raises ApiError."""
+    """Return the members of a response. All scalars are text, and an empty list is "". Raises ApiError."""
     return dict(_parsed(content).get(f"{action}Result") or {})
 
 
 def query_error(status: int, content: bytes) -> ApiError:
-    """Its only reason has all members of the error."""
+    """Return the error in a response. Its `details` have one element, with all members of the error."""
     error = _parsed(content).get("Error") or {}
     return ApiError(error.get("Code", "HttpError"), error.get("Message", ""), status=status, details=[error])
 
 
 def _fields(name: str, value: Any) -> Iterator[tuple[str, str]]:
+    """Flatten a value into form fields with names such as Tags.member.1.Key."""
     if isinstance(value, dict):
         for member, each in value.items():
             yield from _fields(f"{name}.{member}".removeprefix("."), each)
@@ -48,6 +49,7 @@ def _parsed(content: bytes) -> dict[str, Any]:
 
 
 def _value(element: ElementTree.Element) -> Any:
+    """Convert an element to a list (of `member` elements), a dict or text. Tags lose their namespace."""
     children = [(child.tag.rpartition("}")[2], _value(child)) for child in element]
     if children and children[0][0] == "member":
         return [value for _, value in children]

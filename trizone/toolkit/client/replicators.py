@@ -1,4 +1,4 @@
-"""Calls the replicators of global tables. All functions raise ClientError."""
+"""Calls the replicators, the processes that copy global tables between regions. All functions raise ClientError."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ COMPARE_S = 3_600.0
 
 
 async def links(target: Path | SettingsFiles) -> dict[str, StatusReply | None]:
-    """Each region's status; None if its replicator does not answer."""
+    """Return each region's replication status, or None if its replicator does not answer."""
     found: dict[str, StatusReply | None] = {}
     for each in _replicators(target):
         try:
@@ -34,7 +34,11 @@ async def links(target: Path | SettingsFiles) -> dict[str, StatusReply | None]:
 
 
 def links_through(router: RouterClient) -> dict[str, StatusReply | None]:
-    """The router's region, with the reply of its first replicator that answers, and the journals of their owner."""
+    """Return the replication status of the router's own region, as its first replicator that answers reports it.
+
+    The state of the journals, which order the writes of strongly consistent tables, is taken from the replicator that
+    runs them rather than from a standby.
+    """
     survey = router.ask(ReplicatorSurvey, "GET", REGIONS_PATH)
     if not survey.replies:
         raise SetupError(
@@ -56,7 +60,7 @@ def links_through(router: RouterClient) -> dict[str, StatusReply | None]:
 
 
 async def compare(target: Path | SettingsFiles, table: str) -> dict[str, CompareReply]:
-    """Each region's comparison."""
+    """Have each region compare a global table with the other regions, and return the results by region."""
     found = {}
     for each in _replicators(target):
         request = CompareRequest(cluster_id=each.cluster_id, table=table)
@@ -73,15 +77,17 @@ async def _call(to: ReplicatorSettings, method: str, request: StatusRequest | Co
 
 
 def _replicators(target: Path | SettingsFiles) -> list[ReplicatorSettings]:
-    """The replicator with these settings, or those that run below a data directory."""
+    """Return the settings of the replicator in these files, or of all that run below a data directory."""
     if isinstance(target, SettingsFiles):
         return [settings_in(target.paths, [ReplicatorSettings])]
     data = Path(os.path.abspath(target))  # "." has no name
     with typed_errors():
         if data.name in known_replicators(data.parent):  # the folder of one region
             data = data.parent
-        if not (regions := [DataDirectory(data / name) for name in sorted(known_replicators(data))]):
+        regions = [DataDirectory(data / name) for name in sorted(known_replicators(data))]
+        if not regions:
             raise SetupError(f"There are no regions in {data}; name their folder with --data.")
-        if not (files := [str(each.config / "replicator.toml") for each in regions if each.in_use()]):
+        files = [str(each.config / "replicator.toml") for each in regions if each.in_use()]
+        if not files:
             raise UnreachableError(f"The regions in {data} are not running.")
     return [settings_in([file], [ReplicatorSettings], {}) for file in files]

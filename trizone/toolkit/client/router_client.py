@@ -35,13 +35,13 @@ ADVICE = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to an admin's key and 
 
 
 class RouterClient(DynamoClient):
-    """Adds the admin routes. Their methods raise ClientError, and are never retried."""
+    """A `DynamoClient` that also calls the admin routes. Their methods raise ClientError, and are never retried."""
 
     headers: Mapping[str, str] = {}
-    """Those of the last response from an admin route or `probe`, with names in lower case."""
+    """The headers of the last response from an admin route or `probe`, with names in lower case."""
 
     def probe(self, timeout_s: float = TIMEOUT_S) -> Endpoint:
-        """Return the endpoint, with the scheme that it answers."""
+        """Check that the router answers, and return its endpoint with the scheme that worked."""
         self._request("GET", "/", b"", timeout_s)
         return self.endpoint
 
@@ -65,7 +65,7 @@ class RouterClient(DynamoClient):
         return self.ask(kind, "PUT", COMMANDS_PATH + type(command).__name__, body, COMMAND_TIMEOUT_S)
 
     def faults(self, method: str, id_: int | None = None, timeout_s: float = COMMAND_TIMEOUT_S) -> list[FaultStatus]:
-        """GET or DELETE one fault or all."""
+        """Read (GET) or end (DELETE) one injected fault or all, and return their statuses."""
         return self.ask(list[FaultStatus], method, FAULTS_PATH + ("" if id_ is None else f"/{id_}"), b"", timeout_s)
 
     def add_fault(self, kind: str, **options: Any) -> int:
@@ -98,8 +98,10 @@ class RouterClient(DynamoClient):
         """Call an admin route. Each call has a new connection, because it is not retried."""
         problem: Exception | None = None
         # HTTPS comes first, so that the signature is encrypted where the router offers it.
-        for scheme in [self.endpoint.scheme] if self.endpoint.scheme else ["https", "http"]:
-            tried, is_connected = self.endpoint._replace(scheme=scheme), False
+        schemes = [self.endpoint.scheme] if self.endpoint.scheme else ["https", "http"]
+        for scheme in schemes:
+            tried = self.endpoint._replace(scheme=scheme)
+            is_connected = False
             try:
                 with contextlib.closing(self._connection(tried, timeout_s)) as connection:
                     connection.connect()
@@ -122,9 +124,10 @@ class RouterClient(DynamoClient):
                 if is_connected:
                     break
             else:
-                self.endpoint, self.headers = tried, {name.lower(): value for name, value in response.getheaders()}
+                self.endpoint = tried
+                self.headers = {name.lower(): value for name, value in response.getheaders()}
                 return content
-        reason = problem.strerror or problem if isinstance(problem, OSError) else "the exchange is not valid HTTP"
+        reason = (problem.strerror or problem) if isinstance(problem, OSError) else "the exchange is not valid HTTP"
         raise NoRouterError(f"No Trizone router answers at {self.endpoint}: {reason}.")
 
 
@@ -137,11 +140,17 @@ def strict_rules_of(router: RouterClient) -> frozenset[StrictRule]:
 def client_error(error: ApiError, advice: str = "") -> ClientError:
     """Return the error as a sentence, followed by any `advice` on credentials."""
     text = printable(error.message).rstrip(". ")
-    kind = AccessError if advice else UnreachableError if error.status >= 500 else RefusedError
-    return kind(text + ("" if text.endswith("?") else ".") + advice, error.reason)
+    if not text.endswith("?"):
+        text += "."
+    if advice:
+        return AccessError(text + advice, error.reason)
+    if error.status >= 500:
+        return UnreachableError(text, error.reason)
+    return RefusedError(text, error.reason)
 
 
 def _refusal(endpoint: Endpoint, path: str, error: ApiError) -> ClientError:
+    """Translate an error response from the admin route `path` into an error with advice for the user."""
     is_command = path.startswith(COMMANDS_PATH)
     if error.type == "ValidationException" or (
         (is_command or path.startswith(FAULTS_PATH)) and error.type == "ServiceUnavailable"

@@ -1,4 +1,7 @@
-"""The routes that only the test server has. They are public: see docs/using/test-server.md."""
+"""The paths and messages of the routes that only the test server (`trizone up --single-process`) has.
+
+They are public: see docs/using/test-server.md.
+"""
 
 from __future__ import annotations
 
@@ -11,13 +14,13 @@ CLOCK_PATH: Final = "/trizone/clock"
 
 
 class ResetRequest(msgspec.Struct, forbid_unknown_fields=True):
-    """`empty` leaves out the stack and the seed."""
+    """A request to return to the initial state. `empty` leaves out what --stack and --seed had loaded."""
 
     empty: bool = False
 
 
 class AdvanceRequest(msgspec.Struct, forbid_unknown_fields=True):
-    """Moves the clock forward."""
+    """A request to move the clock forward."""
 
     seconds: float
 

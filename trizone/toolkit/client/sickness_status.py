@@ -1,4 +1,8 @@
-"""Finds the impaired nodes and broken links in the storage nodes' reports, and describes them. No I/O."""
+"""Finds the impaired nodes and broken links in the storage nodes' reports, and describes them. No I/O.
+
+An *impaired* node runs and votes, but gets no leaders, reads or new replicas while other nodes can take them. A *slow*
+node keeps its work, because other zones are slow too. `trizone status` shows both.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,7 @@ LINK_REMEDY: Final = "Check the firewall, the routes and the name resolution bet
 
 @dataclass(frozen=True)
 class ImpairedNode:
-    """A node that runs, but is spared. With `probation_seconds`, it is well again and returns after that time."""
+    """An impaired node. With `probation_seconds`, it has recovered and gets work again after that time."""
 
     node: str
     reason: str
@@ -42,7 +46,10 @@ def impaired_nodes(reports: Iterable[node_pb2.Report]) -> tuple[ImpairedNode, ..
     found = []
     for report in sorted(reports, key=lambda report: report.node.name):
         state = report.impairment
-        if reason := state.reason or (Impairment.NO_SPACE.value if report.short_of_space else ""):
+        reason = state.reason
+        if not reason and report.short_of_space:
+            reason = Impairment.NO_SPACE.value
+        if reason:
             remedy = REMEDIES.get(reason, "")
             found.append(ImpairedNode(report.node.name, reason, state.detail, state.probation_s, remedy))
     return tuple(found)
@@ -56,7 +63,10 @@ def slow_nodes(reports: Iterable[node_pb2.Report]) -> dict[str, str]:
 def broken_links(
     reports: Collection[node_pb2.Report], names: Mapping[int, str], routers: Iterable[common_pb2.RouterRecord]
 ) -> tuple[BrokenLink, ...]:
-    """Return each link once. A node that neither reports nor is reached by a relay is down, and its links are not."""
+    """Return each broken link once. `names` has the nodes' names by id.
+
+    A node that neither reports nor is reached through a relay is down, so the links to it are left out.
+    """
     running = {report.node.node for report in reports}
     relays: dict[tuple[str, str], str | None] = {}
     for router in routers:
@@ -83,7 +93,8 @@ def describe_sickness(
             finding = f"{each.node} was impaired ({each.reason}), and is on probation."
             yield finding, f"It returns by itself in {each.probation_seconds:,} s, unless it is slower than its peers."
         else:
-            yield f"{each.node} is impaired ({each.reason}){each.detail and f': {each.detail}'}.", each.remedy
+            detail = f": {each.detail}" if each.detail else ""
+            yield f"{each.node} is impaired ({each.reason}){detail}.", each.remedy
     for name, symptom in islice(slow.items(), NAMED_MAX):
         yield f"{name} is slow: {symptom}.", SLOW_REMEDY
     for link in links[:NAMED_MAX]:

@@ -1,4 +1,4 @@
-"""The plan of a deployment, as it is made from the description of a change set."""
+"""Turns a CloudFormation change set into the plan that `trizone stack deploy` shows, checks and applies."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from trizone.formats.templates.files.loading import LoadedTemplate
 from trizone.toolkit.terminal.text import printable
 
 Members: TypeAlias = dict[str, Any]
+"""A decoded structure of CloudFormation's API."""
 
 NAME_ADVICE: Final = "Give this project's stack another --name, or give this name to replace that stack."
 _SAFEGUARDS: Final = frozenset(("DeletionPolicy", "UpdateReplacePolicy", "DeletionProtectionEnabled", "ResourcePolicy"))
@@ -22,8 +23,9 @@ _SAFEGUARDS: Final = frozenset(("DeletionPolicy", "UpdateReplacePolicy", "Deleti
 
 @dataclass(frozen=True)
 class PlannedChange:
-    """`action` is create, adopt, update, replace or delete. `has_items` is None if it is unknown.
+    """What a deployment would do to one resource.
 
+    `action` is create, adopt, update, replace or delete. `has_items` is None if it is unknown.
     `deleted_regions` are the other regions in which a replica is deleted.
     """
 
@@ -62,7 +64,7 @@ class ProposedChanges:
     is_foreign: bool = False
 
     def check(self) -> None:
-        """Raises RefusedError if applying it must fail."""
+        """Raise RefusedError if applying the plan must fail."""
         if errors := [printable(each.error) for each in self.changes if each.error]:
             raise RefusedError("\n".join(errors))
 
@@ -90,28 +92,31 @@ def proposal_of(described: Members, loaded: LoadedTemplate) -> ProposedChanges:
     """Return the plan for a response of DescribeChangeSet."""
     warnings = [*loaded.document.warnings]
     found = [each for each in described.get("Warnings") or () if not any(map(_repeats(each), warnings))]
-    warnings += found if "\n" in loaded.body else [each.removeprefix("line 1: ") for each in found]  # not the file's
+    if "\n" not in loaded.body:  # the template was sent as one line, so the router's line numbers are not the file's
+        found = [each.removeprefix("line 1: ") for each in found]
+    warnings += found
     if loaded.seeds is None:
         advice = "add --seed, which for up and run takes the same file as --stack"
         warnings.append(f"The seeds of the plugin serverless-dynamodb are not loaded; to load them, {advice}.")
-    if loaded.region not in (None, region := described["StackId"].split(":")[3]):
+    region = described["StackId"].split(":")[3]
+    if loaded.region not in (None, region):
         warnings.append(f"The template is meant for {loaded.region}, and this cluster is {region}.")
     return ProposedChanges(
-        described["StackName"],
-        described["StackId"],
-        described["ChangeSetId"],
-        described["Status"] == "FAILED",
-        [_change(each["ResourceChange"], loaded) for each in described.get("Changes") or ()],
-        {each["LogicalResourceId"]: each["ResourceType"] for each in described.get("Skipped") or ()},
-        warnings,
-        printable(described.get("Loss", "")),
-        described.get("AtRisk") or [],
+        name=described["StackName"],
+        stack_id=described["StackId"],
+        id=described["ChangeSetId"],
+        is_empty=described["Status"] == "FAILED",  # CloudFormation's status for a change set without changes
+        changes=[_change(each["ResourceChange"], loaded) for each in described.get("Changes") or ()],
+        skipped={each["LogicalResourceId"]: each["ResourceType"] for each in described.get("Skipped") or ()},
+        warnings=warnings,
+        loss=printable(described.get("Loss", "")),
+        at_risk=described.get("AtRisk") or [],
         seeds=loaded.seeds or (),
     )
 
 
 def _repeats(warning: str) -> Callable[[str], bool]:
-    """The router finds some of the loader's warnings again, without the file."""
+    """Return a test of whether a loader's warning is the same as the router's `warning`, which names no file."""
     return lambda other: other.endswith(warning.partition(": ")[2] or warning)
 
 
@@ -119,14 +124,14 @@ def _change(change: Members, loaded: LoadedTemplate) -> PlannedChange:
     actions = {"Add": "create", "Import": "adopt", "Remove": "delete", "Modify": "update"}
     targets = [each["Target"] for each in change.get("Details") or ()]
     return PlannedChange(
-        "replace" if change.get("Replacement") == "True" else actions[change["Action"]],
-        change["LogicalResourceId"],
-        change["ResourceType"],
-        change.get("PhysicalResourceId", ""),
-        [each.get("Name") or each["Attribute"] for each in targets],
-        change.get("PolicyAction", "").endswith("Retain"),
-        change.get("DeletesTable") == "true",
-        {"true": True, "false": False}.get(change.get("HasItems", "")),
-        change.get("DeletedRegions") or [],
-        located(change["Error"], loaded) if change.get("Error") else "",
+        action="replace" if change.get("Replacement") == "True" else actions[change["Action"]],
+        logical_id=change["LogicalResourceId"],
+        type=change["ResourceType"],
+        physical_id=change.get("PhysicalResourceId", ""),
+        properties=[each.get("Name") or each["Attribute"] for each in targets],
+        retains=change.get("PolicyAction", "").endswith("Retain"),
+        deletes_table=change.get("DeletesTable") == "true",
+        has_items={"true": True, "false": False}.get(change.get("HasItems", "")),
+        deleted_regions=change.get("DeletedRegions") or [],
+        error=located(change["Error"], loaded) if change.get("Error") else "",
     )

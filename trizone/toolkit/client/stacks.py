@@ -1,4 +1,13 @@
-"""Deploys a template's files through CloudFormation's API: load, plan with a change set, apply."""
+"""Deploys a template's files through CloudFormation's API: load, plan with a change set, apply.
+
+Three safeguards protect existing tables:
+
+- A plan that would delete items needs the user's confirmation.
+- Two projects may have the same default stack name. A project's *fingerprints*, hashes of where it is, go into the name
+  of its change set, so the next deployment can tell whether the stack is another project's (*foreign*).
+- Earlier versions read .env and samconfig files differently. That *earlier reading* is kept for a deployed stack whose
+  tables the *corrected* one would rename.
+"""
 
 from __future__ import annotations
 
@@ -39,6 +48,7 @@ _SHARED: Final = "0" * 16
 """The fingerprint of a stack to which two projects may have deployed. It is neither's, so both must confirm a loss."""
 _UNSIGNED: Final = ("MissingAuthenticationToken", "InvalidClientTokenId", "SignatureDoesNotMatch")
 _ANY_TEMPLATE: Final = '{"Resources": {"Any": {"Type": "AWS::CloudFormation::WaitConditionHandle"}}}'
+"""A minimal template. The response to its GetTemplateSummary tells the cluster's region and account."""
 
 
 class ItemsAtRiskError(RefusedError):
@@ -60,15 +70,22 @@ class StackSource:
 
 
 class StackClient:
-    """All methods raise ClientError. `report` gets a printable line for each step of an operation."""
+    """A client of a cluster's stacks. All methods raise ClientError.
+
+    `report` gets a printable line for each step of an operation.
+    """
 
     def __init__(self, router: RouterClient, report: Callable[[str], None] = lambda _: None) -> None:
-        self._router, self._report = router, report
+        self._router = router
+        self._report = report
 
     def load(self, source: StackSource, *, reads_nested: bool = True) -> LoadedTemplate:
-        """Serverless's variables get the cluster's region, account and outputs, and this process's environment."""
+        """Read a template from its files.
+
+        Serverless's variables get the cluster's region, account and outputs, and this process's environment.
+        """
         place: Members = {}
-        with _sentences():
+        with _as_client_errors():
             with suppress_api_errors("AccessDenied"):  # a user may be limited to some stacks
                 place = self._call("GetTemplateSummary", TemplateBody=_ANY_TEMPLATE)
             account = place.get("AccountId", LoadOptions.account_id)
@@ -83,7 +100,9 @@ class StackClient:
                 if earlier := self._earlier_reading(source, options, None):
                     return earlier
                 raise
-            return (self._earlier_reading(source, options, loaded) if loaded.has_settings else None) or loaded
+            if not loaded.has_settings:
+                return loaded
+            return self._earlier_reading(source, options, loaded) or loaded
 
     def _earlier_reading(
         self, source: StackSource, options: LoadOptions, corrected: LoadedTemplate | None
@@ -91,14 +110,18 @@ class StackClient:
         """Return the project as earlier versions read it, with a warning, if only that keeps its stack's tables."""
         with suppress(TemplateError, RefusedError), suppress_api_errors("AccessDenied", "ValidationError"):
             earlier = load(source.path, replace(options, is_earlier_reading=True))
-            if corrected and _essence(corrected) == _essence(earlier):
+            if corrected and _deployment_inputs(corrected) == _deployment_inputs(earlier):
                 return None
             name = source.name or earlier.name
             is_renamed = corrected is not None and (source.name or corrected.name) != name
-            if (stack := self._find(name)) is None or (corrected and is_renamed and self._find(corrected.name)):
+            stack = self._find(name)
+            if stack is None:
                 return None
+            if corrected and is_renamed and self._find(corrected.name):
+                return None  # the project is already deployed under its corrected name
             wanted = self._table_names(corrected, stack) if corrected and not is_renamed else {}
-            deployed, earlier_names = _tables(self.resources(name)), self._table_names(earlier, stack)
+            deployed = _tables(self.resources(name))
+            earlier_names = self._table_names(earlier, stack)
             if not wanted and not is_renamed and not keeps_all(deployed, earlier_names):
                 return None  # a mistake in the settings must not rename the tables of the corrected reading
             if kept := kept_names(deployed, earlier_names, wanted):
@@ -113,12 +136,13 @@ class StackClient:
 
     def _table_names(self, loaded: LoadedTemplate, stack: Members) -> dict[str, str]:
         """Return the names that the tables would have after an update of the stack."""
-        parameters, exports = remembered_parameters(stack) | dict(loaded.parameters), cache(self.exports)
+        parameters = remembered_parameters(stack) | dict(loaded.parameters)
+        exports = cache(self.exports)
         return table_names(loaded.document, scope_of(stack), parameters, lambda key: exports().get(key))
 
     @contextmanager
     def planned(self, source: StackSource) -> Iterator[ProposedChanges]:
-        """Unless it is applied inside the block, the plan leaves nothing behind."""
+        """Yield the plan for deploying `source`. Unless it is applied inside the block, it leaves nothing behind."""
         with ExitStack() as plans:
             plan = None
             try:
@@ -149,10 +173,14 @@ class StackClient:
     def _with_parents_named(self, plan: ProposedChanges) -> ProposedChanges:
         """Explain the error of each table that another stack seems to have from this template, as a nested one."""
         failed = {each.physical_id: each for each in plan.changes if each.error and each.action == "create"}
+        if not any(failed):  # no failed creation names a table
+            return plan
         with suppress(RefusedError):
-            for stack in self.listed() if any(failed) else ():
+            for stack in self.listed():
                 for logical_id, table in _tables(self.resources(stack["StackId"])).items():
-                    if (change := failed.get(table)) and logical_id[1:].endswith(change.logical_id):
+                    change = failed.get(table)
+                    # A nested resource's logical id is its own, after a prefix of at least one character.
+                    if change and logical_id[1:].endswith(change.logical_id):
                         error = (
                             f"The table {table} is {logical_id} of the stack {stack['StackName']}. If this template is "
                             "nested in that one, it is deployed already. To deploy it by itself, first deploy that "
@@ -174,8 +202,9 @@ class StackClient:
 
     @contextmanager
     def _change_set(self, source: StackSource, loaded: LoadedTemplate, project: list[str]) -> Iterator[ProposedChanges]:
+        """Create a change set with the fingerprints `project`, yield its plan, and discard it unless it was applied."""
         name = source.name or loaded.name
-        with _sentences(loaded):
+        with _as_client_errors(loaded):
             before = self._deployable(name)
             is_new = before is None or before["StackStatus"] == REVIEW
             parameters = [{"ParameterKey": key, "ParameterValue": value} for key, value in loaded.parameters.items()]
@@ -191,7 +220,7 @@ class StackClient:
                 ImportExistingResources=source.adopt_tables,
             )
         try:
-            with _sentences():
+            with _as_client_errors():
                 described = self._call("DescribeChangeSet", ChangeSetName=made["Id"])
             proposal = proposal_of(described, loaded)
             if before is not None and not source.name and self._is_of_another_project(before, proposal, project):
@@ -202,36 +231,44 @@ class StackClient:
                 self._discard(made["StackId"], made["Id"], made_stack=before is None)
 
     def apply(self, plan: ProposedChanges, *, delete_items: bool, is_confirmed: bool = False) -> DeployedStack:
-        """`is_confirmed` covers the plan's loss and takeover. The router still spares a table that it called empty."""
+        """Execute a plan, wait until it ends, and return the deployed stack.
+
+        `delete_items` allows any loss of items. `is_confirmed` accepts only the plan's own loss and takeover: the
+        router still refuses to delete items of a table that was empty when the plan was made.
+        """
         plan.check()
         if plan.takeover and not is_confirmed:
             raise RefusedError(f"{plan.takeover} Nothing was changed. {NAME_ADVICE}")
         if plan.loss and not (delete_items or is_confirmed):
             raise ItemsAtRiskError(plan.loss)
-        with _sentences():
+        with _as_client_errors():
             if plan.is_empty:
                 stack = self._settled(plan.stack_id)
             else:
                 options = {"KeepItems": not delete_items, "ConfirmedLosses": plan.at_risk, "RetainExceptOnCreate": True}
                 stack = self._run("ExecuteChangeSet", plan.stack_id, ChangeSetName=plan.id, **options)
                 _check_status(stack, "CREATE_COMPLETE", "UPDATE_COMPLETE")
-            left = [] if plan.is_empty or not stack.get("StackStatusReason") else [stack["StackStatusReason"]]
+            warnings = [] if plan.is_empty or not stack.get("StackStatusReason") else [stack["StackStatusReason"]]
             tables = _tables(self.resources(plan.stack_id))
         outputs = {each["OutputKey"]: each["OutputValue"] for each in stack.get("Outputs") or ()}
-        left += [
+        warnings += [
             f"The {kind} {key} is masked, because it has the value of a NoEcho parameter."
             for kind, values in (("name of the table", tables), ("output", outputs))
             for key, value in values.items()
             if MASK in value
         ]
-        return DeployedStack(plan.name, tables, outputs, plan.skipped, [*plan.warnings, *left], not plan.is_empty)
+        return DeployedStack(plan.name, tables, outputs, plan.skipped, [*plan.warnings, *warnings], not plan.is_empty)
 
     def delete(self, name: str, *, delete_items: bool, confirm: Callable[[str], None]) -> bool:
-        """False if there is no such stack. `confirm` gets a sentence on the loss of items, and raises to prevent it."""
-        with _sentences():
+        """Delete a stack, and return whether it existed.
+
+        Without `delete_items`, `confirm` gets a sentence on any loss of items, and raises to prevent it.
+        """
+        with _as_client_errors():
             if (stack := self._settled_or_none(name)) is None:
                 return False
-            stack_id, tables = stack["StackId"], _tables(self.resources(stack["StackId"]))
+            stack_id = stack["StackId"]
+            tables = _tables(self.resources(stack_id))
             try:
                 ended = self._run("DeleteStack", stack_id, KeepItems=not delete_items)
             except ApiError as error:
@@ -246,24 +283,24 @@ class StackClient:
             return True
 
     def find(self, name: str) -> Members | None:
-        """The stack's description."""
-        with _sentences():
+        """Return the stack's description, or None if there is no such stack."""
+        with _as_client_errors():
             return self._find(name)
 
     def listed(self) -> list[Members]:
-        """The descriptions of all stacks."""
-        with _sentences():
+        """Return the descriptions of all stacks."""
+        with _as_client_errors():
             return list(self._paged("DescribeStacks", "Stacks"))
 
     def resources(self, stack: str) -> dict[str, Members]:
-        """By logical id."""
-        with _sentences():
+        """Return the descriptions of a stack's resources, by logical id."""
+        with _as_client_errors():
             found = self._call("DescribeStackResources", StackName=stack).get("StackResources") or ()
         return {each["LogicalResourceId"]: each for each in found}
 
     def exports(self) -> dict[str, str]:
-        """The values of all stacks' exports, by name."""
-        with _sentences():
+        """Return the values of all stacks' exports, by name."""
+        with _as_client_errors():
             return {each["Name"]: each["Value"] for each in self._paged("ListExports", "Exports")}
 
     def _outputs(self, name: str) -> dict[str, str] | None:
@@ -277,9 +314,14 @@ class StackClient:
         return {each["OutputKey"]: each["OutputValue"] for each in outputs if MASK not in each["OutputValue"]}
 
     def _is_of_another_project(self, stack: Members, plan: ProposedChanges, project: list[str]) -> bool:
-        """Judge by where the stack was last deployed from. A checkout may move, so then by how much of it stays."""
+        """Guess whether the stack belongs to another project.
+
+        It does not if it was last deployed from here. Otherwise the checkout may only have moved, so the guess depends
+        on how much of the stack the plan would remove.
+        """
         lost = {each.logical_id for each in plan.changes if each.action in ("delete", "replace")}
-        if (is_elsewhere := is_from_elsewhere(stack, project)) is False:
+        is_elsewhere = is_from_elsewhere(stack, project)
+        if is_elsewhere is False:
             return False
         is_place_known = is_elsewhere is not None
         if plan.name == _SAM_BUILD and is_place_known:  # projects from one starter have the same logical ids
@@ -287,15 +329,23 @@ class StackClient:
         if not lost:
             return False
         resources = self.resources(stack["StackId"])
-        before = {*resources, *(each["LogicalResourceId"] for each in stack.get("Skipped") or ())}
+        skipped_before = {each["LogicalResourceId"] for each in stack.get("Skipped") or ()}
+        before = set(resources) | skipped_before
+        changed = {each.logical_id for each in plan.changes}
         removed = {each.logical_id for each in plan.changes if each.action == "delete"}
-        gone = removed | (before - resources.keys() - plan.skipped.keys() - {each.logical_id for each in plan.changes})
+        # A skipped resource was never created, so its removal from the template is not among the changes.
+        gone = removed | (skipped_before - resources.keys() - plan.skipped.keys() - changed)
+        is_mostly_gone = 2 * len(gone) > len(before)
         if not is_place_known:
-            return 2 * len(gone) > len(before) if plan.name == _SAM_BUILD else gone >= before
-        return lost >= (_tables(resources) or resources).keys() or 2 * len(gone) > len(before)
+            return is_mostly_gone if plan.name == _SAM_BUILD else gone >= before
+        main_resources = _tables(resources) or resources
+        return lost >= main_resources.keys() or is_mostly_gone
 
     def _deployable(self, name: str) -> Members | None:
-        """A creation that was rolled back leaves an empty stack, which can only be deleted."""
+        """Return the stack once it can be updated, or None if it must be created.
+
+        A creation that was rolled back leaves an empty stack that cannot be updated, so this deletes it.
+        """
         stack = self._settled_or_none(name)
         if stack is not None and stack["StackStatus"] == "ROLLBACK_FAILED":
             raise RefusedError(f"The stack {name} could be neither created nor rolled back; delete it first.")
@@ -305,6 +355,7 @@ class StackClient:
         return stack
 
     def _discard(self, stack_id: str, change_set: str, *, made_stack: bool) -> None:
+        """Delete a change set that was not executed, and the empty stack that was created only for it."""
         stack = self._find(stack_id)
         if stack is None or stack.get("ChangeSetId") == change_set:
             return
@@ -314,8 +365,13 @@ class StackClient:
             self._call("DeleteStack", StackName=stack_id, KeepItems=True)
 
     def _run(self, action: str, stack_id: str, **members: Any) -> Members:
-        """The stack after an operation. A router holds back its answer, so the events are read meanwhile."""
-        token, seen, answer = str(uuid.uuid4()), set[str](), Future[object]()
+        """Run an operation, report its events, and return the stack once it has ended.
+
+        A router delays its response, so a thread sends the request while this one reads the events.
+        """
+        token = str(uuid.uuid4())
+        seen: set[str] = set()
+        answer: Future[object] = Future()
 
         def send() -> None:
             try:
@@ -332,6 +388,7 @@ class StackClient:
         return stack
 
     def _report_events(self, stack_id: str, token: str, seen: set[str]) -> None:
+        """Report the new events of the operation with this request token, oldest first, and add them to `seen`."""
         new = []
         with suppress(ApiError):  # the result does not depend on them
             for event in self._paged("DescribeStackEvents", "StackEvents", StackName=stack_id):
@@ -340,12 +397,14 @@ class StackClient:
                 new.append(event)
         for event in reversed(new):
             seen.add(event["EventId"])
-            status, reason = event["ResourceStatus"], event.get("ResourceStatusReason")
+            status = event["ResourceStatus"]
+            reason = event.get("ResourceStatusReason")
             if event["PhysicalResourceId"] != stack_id or "ROLLBACK" in status:
                 line = f"  {event['LogicalResourceId']}: {status.lower().replace('_', ' ')}"
                 self._report(printable(f"{line}: {reason}" if reason and status.endswith("FAILED") else line))
 
     def _settled_or_none(self, name: str) -> Members | None:
+        """Wait for any running operation, and return the stack, or None if it is missing or deleted."""
         stack = self._find(name)
         if stack is not None and _is_busy(stack):
             self._report(f"Waiting for an earlier operation on the stack {stack['StackName']}.")
@@ -353,7 +412,10 @@ class StackClient:
         return None if stack is None or stack["StackStatus"] == "DELETE_COMPLETE" else stack
 
     def _settled(self, stack_id: str, waiting: Callable[[], None] = lambda: None) -> Members:
-        """The operation of a router that has stopped ends with its lease."""
+        """Poll until the stack has no running operation, and return it. `waiting` is called before each pause.
+
+        This needs no timeout: the operation of a router that has stopped ends with its lease.
+        """
         while (stack := self._find(stack_id)) is not None and _is_busy(stack):
             waiting()
             self._router.pause(POLL_S)
@@ -391,7 +453,7 @@ def remembered_parameters(stack: Members) -> dict[str, str]:
     return {key: value for key, value in values.items() if value != MASK}
 
 
-def _essence(loaded: LoadedTemplate) -> tuple[object, ...]:
+def _deployment_inputs(loaded: LoadedTemplate) -> tuple[object, ...]:
     return loaded.name, loaded.body, loaded.parameters
 
 
@@ -404,6 +466,7 @@ def is_from_elsewhere(stack: Members, project: list[str]) -> bool | None:
 
 
 def _tables(resources: Mapping[str, Members]) -> dict[str, str]:
+    """Return the names of the tables among the resources, by logical id."""
     return {
         name: each["PhysicalResourceId"]
         for name, each in resources.items()
@@ -422,8 +485,8 @@ def _check_status(stack: Members, *wanted: str) -> None:
 
 
 @contextmanager
-def _sentences(loaded: LoadedTemplate | None = None) -> Iterator[None]:
-    """Turns errors into ClientErrors, with their place in `loaded`."""
+def _as_client_errors(loaded: LoadedTemplate | None = None) -> Iterator[None]:
+    """Turn errors into ClientErrors, with their place in `loaded`."""
     try:
         yield
     except TemplateError as error:

@@ -1,4 +1,9 @@
-"""Turns a survey of a cluster into the state of its processes, tables and partitions. No I/O."""
+"""Turns a survey of a cluster into the state of its processes, tables and partitions. No I/O.
+
+A *survey* has the catalog, a report from each storage node that answered, and a reply from each *member* of auto-admin.
+The catalog says where replicas should be (their *places*), and the reports say how they are. A log-only replica holds
+no items. Start reading at `status_of`.
+"""
 
 from __future__ import annotations
 
@@ -87,7 +92,10 @@ class TableStatus:
 
 @dataclass(frozen=True)
 class EncryptionStatus:
-    """`plain_nodes` hold unencrypted data, and `silent_nodes` may. `locked` has the reason by table."""
+    """The state of encryption at rest.
+
+    `plain_nodes` hold unencrypted data, and `silent_nodes` may. `locked` says, by table, why its key is refused.
+    """
 
     plain_nodes: tuple[str, ...]
     silent_nodes: tuple[str, ...]
@@ -173,7 +181,10 @@ class Status:
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
-    """`launched` are the processes of `trizone up`; without them the survey says which there are."""
+    """Return the status that a survey shows.
+
+    `launched` are the processes of `trizone up`; without them the survey says which there are.
+    """
     catalog = common_pb2.CatalogUpdate.FromString(survey.catalog)
     reports = {report.node.node: report for report in map(node_pb2.Report.FromString, survey.reports)}
     members = {address: admin_pb2.StatusReply.FromString(reply or b"") for address, reply in survey.members.items()}
@@ -217,6 +228,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
 def _problems(
     reports: Iterable[node_pb2.Report], members: Iterable[admin_pb2.StatusReply], silent: Sequence[ProcessRecord]
 ) -> Iterator[NodeProblem]:
+    """Yield the silent processes whose failure auto-admin knows, and then each node's replicas that do not work."""
     failures = {name: failure for member in members for name, failure in member.node_failures.items()}
     for each in silent:
         if failure := failures.get(each.name if each.role == "storagenode" else each.address):
@@ -238,7 +250,7 @@ def _replay_progress(replicas: Iterable[node_pb2.ReplicaReport]) -> str:
 
 
 def health_of(partition: PartitionStatus, status: Status) -> str:
-    """The partition's state, unless it has no majority or no leader."""
+    """Return the partition's state, unless it has no majority or no leader."""
     if partition.partition in status.survivors:
         return "no majority"
     return partition.state if partition.leader else "no leader"
@@ -247,6 +259,7 @@ def health_of(partition: PartitionStatus, status: Status) -> str:
 def _with_loads(
     found: tuple[PartitionStatus, ...], members: Iterable[admin_pb2.StatusReply]
 ) -> tuple[PartitionStatus, ...]:
+    """Return the partitions with the loads that auto-admin's leader reports, if there is a leader."""
     leader = next((reply for reply in members if reply.member.serving), None)
     if leader is None:
         return found
@@ -261,7 +274,8 @@ def _with_loads(
 def _archives(members: Iterable[admin_pb2.StatusReply]) -> Iterator[ArchiveStatus]:
     for each in (member.archive for member in members):
         if each.size or each.tables or each.problems:
-            lag, problems = round(each.lag_seconds, 1), tuple(each.problems)
+            lag = round(each.lag_seconds, 1)
+            problems = tuple(each.problems)
             yield ArchiveStatus(each.location, each.size, each.tables, lag, problems, each.history, each.forked_from)
 
 
@@ -276,11 +290,11 @@ def _encryption(
     problem = leader.key_problem
     if not problem and not any(table.encryption for table in tables):
         return None
-    locked = {
-        name: table.key_refusal.message
-        for table in tables
-        if table.key_refusal and (name := table.name or (table.internal and f"{INTERNAL_NAME} {table.internal}"))
-    }
+    locked = {}
+    for table in tables:
+        if table.key_refusal and (table.name or table.internal):
+            name = table.name or f"{INTERNAL_NAME} {table.internal}"
+            locked[name] = table.key_refusal.message
     return EncryptionStatus(plain, silent, locked, problem, tuple(leader.archive.plain_tables))
 
 
@@ -290,7 +304,10 @@ def _processes(
     reports: Mapping[int, node_pb2.Report],
     members: Mapping[str, admin_pb2.StatusReply],
 ) -> Iterator[ProcessRecord]:
-    """Auto-admins have no names of their own. Routers are known only while they watch auto-admin's leader."""
+    """Yield the processes that a survey shows.
+
+    Auto-admins are named by their addresses. Routers are known only while they watch auto-admin's leader.
+    """
     for address, reply in members.items():
         yield ProcessRecord(address, "autoadmin", region, None, reply.pid or None, address, "")
     for node in sorted(catalog.nodes, key=lambda node: (node.zone, node.name)):
@@ -323,7 +340,7 @@ def _has_items(replica: node_pb2.ReplicaReport) -> bool:
 def _tables(
     catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.ReplicaReport], *, has_plain_data: bool
 ) -> Iterator[TableStatus]:
-    """Users' tables by name, counted at the replica of each partition that has applied most."""
+    """Yield the users' tables in the order of names, counted at the replica of each partition that has applied most."""
     newest = defaultdict(list)
     for partition in _active(catalog):
         answering = (replicas[place.replica] for place in partition.replicas if place.replica in replicas)
@@ -332,7 +349,12 @@ def _tables(
         table = decode_table(record.definition)
         counts = [replica for replica in newest[record.table] if replica is not None]
         complete = len(counts) == len(newest[record.table])
-        encrypted = "locked" if table.key_refusal else "encrypting" if has_plain_data else "on"
+        if not table.encryption:
+            encryption = "off"
+        elif table.key_refusal:
+            encryption = "locked"
+        else:
+            encryption = "encrypting" if has_plain_data else "on"
         yield TableStatus(
             name=record.name,
             status=INACCESSIBLE if table.key_refusal and table.status == "ACTIVE" else table.status,
@@ -340,14 +362,18 @@ def _tables(
             items=sum(replica.items for replica in counts) if complete else None,
             size_bytes=sum(replica.size for replica in counts) if complete else None,
             indexes=tuple(index.name for index in table.indexes),
-            encryption=encrypted if table.encryption else "off",
+            encryption=encryption,
         )
 
 
 def _survivors(
     catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.ReplicaReport]
 ) -> Iterator[tuple[int, tuple[str, ...]]]:
-    """The replicas' own membership says who votes: the catalog also lists replicas that have not joined yet."""
+    """Yield each partition that has lost its majority, with the nodes that answer and hold its items.
+
+    The replicas' own membership says who votes: the catalog also lists replicas that have not joined yet. During a
+    change of membership, both the new and the old voters need a majority.
+    """
     names = {node.node: node.name for node in catalog.nodes}
     for record in (each for each in catalog.partitions if each.state != common_pb2.PartitionRecord.DROPPED):
         answering = {place.node: replicas[place.replica] for place in record.replicas if place.replica in replicas}
@@ -363,7 +389,7 @@ def partitions(
     reports: Collection[node_pb2.Report],
     state: int = common_pb2.PartitionRecord.ACTIVE,
 ) -> tuple[PartitionStatus, ...]:
-    """Partitions by table and range: places from the catalog, roles and positions from the nodes' own reports."""
+    """Return the status of the partitions that have this `state` in the catalog, ordered by table and range."""
     reported = {report.node.node: {replica.replica: replica for replica in report.replicas} for report in reports}
     hung = {report.node.node for report in reports if report.impairment.hung_s}
     names = {record.table: record.name for record in catalog.tables}
@@ -379,7 +405,7 @@ def partitions(
 
 
 def _shown_name(record: common_pb2.TableRecord, names: Mapping[int, str]) -> str:
-    """A table's name; of the table that holds a global index's rows, the base table's and the index's."""
+    """Return a table's name for display. The table that holds a global index's rows is shown as TABLE/INDEX."""
     if record.name:
         return record.name
     table = decode_table(record.definition)
@@ -392,7 +418,10 @@ def _shown_name(record: common_pb2.TableRecord, names: Mapping[int, str]) -> str
 def _partition(
     record: common_pb2.PartitionRecord, table: str, nodes: dict[int, Any], reported: dict[int, Any], hung: set[int]
 ) -> PartitionStatus:
-    leader, epoch, replicas = None, 0, []
+    """Return one partition's status. `reported` has the replicas' reports, by node id and replica id."""
+    leader = None
+    epoch = 0
+    replicas = []
     for place in record.replicas:
         name = nodes[place.node].name if place.node in nodes else str(place.node)
         replica = reported.get(place.node, {}).get(place.replica)
@@ -402,7 +431,8 @@ def _partition(
         role = "log" if place.log_only else replica.role
         replicas.append(ReplicaStatus(name, place.zone, role, replica.position, replica.applied))
         if replica.epoch > epoch:  # a leader of an older epoch does not know yet that it was deposed
-            leader, epoch = None, replica.epoch
+            leader = None
+            epoch = replica.epoch
         if replica.epoch == epoch and replica.role == "leader":
             leader = name
     partition = partition_from_wire(record)
@@ -427,6 +457,7 @@ def _partition(
 
 
 def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any], hung: set[int]) -> str:
+    """Return "ok", "rebuilding" or "degraded", as `PartitionStatus` defines them."""
     wanted = [place for place in record.replicas if place.replica not in record.leaving]
     replicas = (None if place.log_only else reported.get(place.node, {}).get(place.replica) for place in wanted)
     whole = all(replica is not None and not replica.trouble for replica in replicas)
@@ -434,4 +465,5 @@ def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any], hung: s
     stands_in = record.leaving and any(place.log_only for place in wanted)  # nothing is being copied
     if record.change and not stands_in:
         return "rebuilding"
-    return "ok" if whole and len({place.zone for place in wanted}) == max(len(wanted), REPLICAS) else "degraded"
+    has_enough_zones = len({place.zone for place in wanted}) == max(len(wanted), REPLICAS)
+    return "ok" if whole and has_enough_zones else "degraded"

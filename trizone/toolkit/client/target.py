@@ -1,4 +1,4 @@
-"""Which cluster a command is about: the options --data, --port, --endpoint and --config."""
+"""Finds a command's *target*, the cluster that it works on, from --data, --port, --endpoint and --config."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Endpoint(NamedTuple):
 
     @property
     def address(self) -> str:
-        """host:port."""
+        """The address as host:port, with brackets around an IPv6 host."""
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     def __str__(self) -> str:
@@ -43,7 +43,7 @@ Target: TypeAlias = Path | Endpoint | SettingsFiles
 
 
 def parse_endpoint(text: str) -> Endpoint:
-    """An argument type: a URL, or host:port."""
+    """Parse a URL or host:port. Raises ArgumentTypeError, so that argparse can use it as a type."""
     try:
         url = urlsplit(text if "://" in text else f"//{text}")
         port = url.port or {"http": 80, "https": 443}.get(url.scheme)
@@ -60,7 +60,10 @@ def add_target(
     config: str = "the settings of any of its processes",
     url: Callable[[str], Endpoint] | None = None,
 ) -> None:
-    """Add the options. `config` says whose settings it takes. `url` is the type of an endpoint without an option."""
+    """Add the options that name a cluster to a command.
+
+    `config` tells the help whose settings --config takes. With `url`, which parses it, an endpoint may be positional.
+    """
     command.set_defaults(config=[], url=None)
     group = command.add_argument_group("choosing the cluster")
     group.add_argument(
@@ -77,7 +80,7 @@ def add_target(
 
 
 def locate(arguments: argparse.Namespace) -> Target:
-    """The cluster that the options name. An endpoint that this user's `trizone up` serves gives its data directory."""
+    """Return the cluster that the options name. An endpoint of this user's `trizone up` gives its data directory."""
     if arguments.config:
         return SettingsFiles(arguments.config)
     endpoint: Endpoint | None = arguments.url or arguments.endpoint
@@ -95,13 +98,14 @@ def locate(arguments: argparse.Namespace) -> Target:
 
 
 def needs_settings(endpoint: Endpoint, advice: str) -> RefusedError:
-    """The error of a command that cannot work through a router."""
+    """Return the error of a command that cannot work through a router."""
     return RefusedError(f"No trizone up of yours on this machine serves {endpoint}; {advice}.")
 
 
 def local_directory(arguments: argparse.Namespace) -> Path:
-    """The data directory, for commands that only work on `trizone up`. Raises ClientError."""
-    found, advice = locate(arguments), "name its data directory with --data"
+    """Return the data directory, for commands that only work on `trizone up`. Raises ClientError."""
+    found = locate(arguments)
+    advice = "name its data directory with --data"
     if isinstance(found, Endpoint):
         raise needs_settings(found, advice)
     if isinstance(found, SettingsFiles):
@@ -113,7 +117,7 @@ def local_directory(arguments: argparse.Namespace) -> Path:
 
 
 def target_options(arguments: argparse.Namespace) -> list[str]:
-    """The options that name the same cluster in a printed command."""
+    """Return the options that name the same cluster in a printed command."""
     if arguments.config:
         return [part for path in arguments.config for part in ("--config", str(Path(path).absolute()))]
     return ["--data", str(local_directory(arguments).absolute())]

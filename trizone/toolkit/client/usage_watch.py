@@ -1,4 +1,8 @@
-"""Polls routers for what their requests read and write, and passes that on to `trizone design advise`."""
+"""Polls routers for what their requests read and write, and passes that on to `trizone design advise`.
+
+Each router records its requests in a *feed*. A poll sends the cursors of all known feeds, and gets a page of new
+requests from whichever router answers. Several routers may share an endpoint, so reaching all takes repeated polls.
+"""
 
 from __future__ import annotations
 
@@ -20,23 +24,27 @@ from trizone.toolkit.client.router_client import RouterClient
 POLL_S: Final = 0.2
 SEND_S: Final = 30.0
 SEARCH_POLLS: Final = 8
-"""In a row, for each router that is known: one address may lead to several."""
+"""How many polls in a row, for each known router, are made to reach all routers behind a shared endpoint."""
 
 
 class UsageWatcher:
-    """Follows the routers behind one endpoint. The constructor starts their recording, or raises ClientError."""
+    """A reader of the feeds behind one endpoint. The constructor starts their recording, or raises ClientError."""
 
     def __init__(self, router: RouterClient, *, is_shared: bool = True) -> None:
-        self._router, self._is_shared = router, is_shared
+        self._router = router
+        self._is_shared = is_shared
         self._cursors = FeedCursors()
         self.first = self._fetch()
-        """It has no requests, and tells the router's time."""
-        for _ in self._search():
+        """The first page. It has no requests, and tells the router's time."""
+        polls = 1
+        while polls < self._polls_to_reach_all():  # the bound grows with each router that is found
             self._fetch()
+            polls += 1
 
     def pages(self, *, is_last: bool = False) -> Iterator[UsagePage]:
-        """The requests since the last call. A page has a `gap` if its router is new or does not answer."""
-        for _ in range(1 + (len(list(self._search())) if is_last else 0)):
+        """Yield the requests since the last call. A page has a `gap` if its router is new or does not answer."""
+        polls = self._polls_to_reach_all() if is_last else 1
+        for _ in range(polls):
             known = set(self._cursors.by_feed)
             try:
                 page = self._fetch()
@@ -46,10 +54,10 @@ class UsageWatcher:
                 return
             yield page if page.feed in known else replace(page, gap=True)
 
-    def _search(self) -> Iterator[None]:
-        polls = 0
-        while self._is_shared and (polls := polls + 1) < SEARCH_POLLS * len(self._cursors.by_feed):
-            yield None
+    def _polls_to_reach_all(self) -> int:
+        if not self._is_shared:
+            return 1
+        return max(1, SEARCH_POLLS * len(self._cursors.by_feed))
 
     def _fetch(self) -> UsagePage:
         page = self._router.ask(UsagePage, "GET", f"{PATH}{self._cursors}")
@@ -79,8 +87,10 @@ def forwarding(routers: Sequence[RouterClient], address: str) -> Iterator[None]:
             connection.settimeout(SEND_S)
             connection.connect(address)
             watchers = [UsageWatcher(router, is_shared=False) for router in routers]
-            (thread := threading.Thread(target=forward, args=(watchers,), name="trizone-advise", daemon=True)).start()
+            thread = threading.Thread(target=forward, args=(watchers,), name="trizone-advise", daemon=True)
+            thread.start()
             stack.callback(thread.join)
             stack.callback(stop.set)
-            stack.callback(atexit.unregister, atexit.register(stack.close))
+            close_at_exit = atexit.register(stack.close)
+            stack.callback(atexit.unregister, close_at_exit)
         yield

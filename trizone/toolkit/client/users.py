@@ -37,19 +37,19 @@ class NewKey:
 
 
 def default_key_file(cluster_id: str) -> Path:
-    """The default key file: in the user's configuration folder, so that it is never in a data directory."""
+    """Return the default key file: in the user's configuration folder, so that it is never in a data directory."""
     home = os.environ.get("XDG_CONFIG_HOME") or "~/.config"
     return Path(home).expanduser() / "trizone" / f"{cluster_id}.key"
 
 
 def key_file_of(settings: RouterSettings, given: Path | None) -> Path:
-    """The cluster's key file: the one given, the settings', the environment's, or the default."""
+    """Return the cluster's key file: the one given, the settings', the environment's, or the default."""
     named = str(given or "") or settings.key_file or os.environ.get(KEY_VARIABLE, "")
     return Path(named) if named else default_key_file(settings.cluster_id)
 
 
 def keyring_at(path: Path, random: RandomSource) -> Keyring:
-    """The keys in the file, which is made if there is none. Raises SetupError."""
+    """Return the keys in the file, which is made if there is none. Raises SetupError."""
     try:
         if not path.exists():
             make_key_file(path, random)
@@ -59,7 +59,7 @@ def keyring_at(path: Path, random: RandomSource) -> Keyring:
 
 
 def random_credentials(prefix: str, random: RandomSource) -> tuple[str, str]:
-    """A new access key and its secret."""
+    """Return a new access key and its secret."""
     access_key = prefix + base64.b32encode(random.bytes(KEY_ID_BYTES)).decode()
     return access_key, base64.b64encode(random.bytes(SECRET_BYTES)).decode()
 
@@ -69,10 +69,12 @@ class UsersClient:
     """A cluster's users. Its methods block, and raise ClientError."""
 
     with_admin: Callable[[Callable[[AdminConnection], Awaitable[Any]]], Any]
+    """Runs a coroutine function with a connection to auto-admin, and returns its result."""
     key_file: Path
+    """The file whose key encrypts the users' secrets."""
 
     def all(self) -> dict[str, User]:
-        """The users by name."""
+        """Return the users by name."""
         return {each.user.name: each.user for each in self.with_admin(AdminConnection.topology).users.values()}
 
     def create(self, user: User) -> None:
@@ -97,23 +99,26 @@ class UsersClient:
         self.with_admin(lambda admin: _call(admin, "Admin/DeleteUser", name))
 
     def new_key(self) -> tuple[NewKey, AccessKey]:
-        """A new access key, in clear for display and encrypted for the catalog."""
-        access_key, secret = random_credentials("TRIZ", random := SystemRandom())
+        """Return a new access key, in clear for display and encrypted for the catalog."""
+        random = SystemRandom()
+        access_key, secret = random_credentials("TRIZ", random)
         encrypted = keyring_at(self.key_file, random).encrypt(secret.encode(), access_key, random)
         return NewKey(access_key, secret), AccessKey(access_key, encrypted, round(time.time(), 3))
 
     def new_session(self, name: str, seconds: int) -> NewKey:
-        """Temporary credentials of a user."""
-        keyring = keyring_at(self.key_file, random := SystemRandom())
+        """Return temporary credentials of a user, which expire after `seconds`."""
+        random = SystemRandom()
+        keyring = keyring_at(self.key_file, random)
         if (user := self.all().get(name)) is None:
             raise RefusedError(f"There is no user {name}.")
-        (access_key, secret), expires = random_credentials("TZST", random), int(time.time()) + seconds
+        access_key, secret = random_credentials("TZST", random)
+        expires = int(time.time()) + seconds
         token = session_token(Session(name, secret.encode(), expires, user.created), access_key, keyring, random)
         return NewKey(access_key, secret, token, expires)
 
 
 async def _call(admin: AdminConnection, method: str, name: str, **fields: Any) -> bool:
-    """Returns False if the record changed concurrently. Raises ApiError."""
+    """Send auto-admin a change of a user. Return False if the record changed concurrently. Raises ApiError."""
     request = admin_pb2.UserRequest(cluster_id=admin.cluster_id, name=name, **fields)
     reply = await admin.call(method, request, admin_pb2.UserReply, "users cannot be changed now")
     if reply.error_type != Conflict.TYPE:

@@ -18,7 +18,10 @@ ENDPOINT_VARIABLES: Final = ("AWS_ENDPOINT_URL_DYNAMODB", "AWS_ENDPOINT_URL_DYNA
 IGNORES_ENDPOINTS: Final = "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"
 DUMMY_KEY: Final = {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any"}
 CREDENTIAL_FILES: Final = (
-    *("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "AWS_CREDENTIAL_PROFILES_FILE", "BOTO_CONFIG"),
+    "AWS_CONFIG_FILE",
+    "AWS_SHARED_CREDENTIALS_FILE",
+    "AWS_CREDENTIAL_PROFILES_FILE",
+    "BOTO_CONFIG",
 )
 NO_OTHER_KEYS: Final = {
     **dict.fromkeys(CREDENTIAL_FILES, os.devnull),
@@ -28,12 +31,25 @@ NO_OTHER_KEYS: Final = {
 """With these, SDKs find no credentials in files or in the metadata service."""
 NODE_HOOK: Final = Path(__file__).with_name("node_endpoint.cjs")
 _HIDDEN: Final = (
-    *("AWS_ACCESS_KEY", "AWS_SECRET_KEY", "AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN", "AWS_BEARER_TOKEN"),
-    *("AWS_PROFILE", "AWS_DEFAULT_PROFILE", "AWS_CREDENTIAL", "AWS_CONTAINER_", "AWS_WEB_IDENTITY_", "AWS_ROLE_"),
-    *("AMAZON_ACCESS_KEY", "AMAZON_SECRET_", "AMAZON_SESSION_TOKEN"),
-    *("AWS_USE_FIPS_ENDPOINT", "AWS_USE_DUALSTACK_ENDPOINT"),  # SDKs refuse these beside a custom endpoint
+    "AWS_ACCESS_KEY",
+    "AWS_SECRET_KEY",
+    "AWS_SESSION_TOKEN",
+    "AWS_SECURITY_TOKEN",
+    "AWS_BEARER_TOKEN",
+    "AWS_PROFILE",
+    "AWS_DEFAULT_PROFILE",
+    "AWS_CREDENTIAL",
+    "AWS_CONTAINER_",
+    "AWS_WEB_IDENTITY_",
+    "AWS_ROLE_",
+    "AMAZON_ACCESS_KEY",
+    "AMAZON_SECRET_",
+    "AMAZON_SESSION_TOKEN",
+    # SDKs refuse these two beside a custom endpoint.
+    "AWS_USE_FIPS_ENDPOINT",
+    "AWS_USE_DUALSTACK_ENDPOINT",
 )
-"""The beginnings of the names."""
+"""Prefixes of the variables that a program with dummy credentials must not inherit."""
 _TOX_SECTIONS: Final = ("testenv", "env_run_base", "tool.tox.env_run_base")
 """What all environments inherit, in tox.ini, tox.toml and pyproject.toml."""
 _TOX_FILES: Final = ("tox.ini", "setup.cfg", "tox.toml", "pyproject.toml")
@@ -44,14 +60,14 @@ _TOX_PASS_ENV: Final = re.compile(r"pass_?env\s*[=:]", re.IGNORECASE)
 
 
 def region_in(environment: Mapping[str, str]) -> str:
-    """The region that the variables name, or us-east-1."""
+    """Return the region that the variables name, or us-east-1."""
     return environment.get("AWS_DEFAULT_REGION") or environment.get("AWS_REGION") or "us-east-1"
 
 
 def dummy_environment(
     inherited: Mapping[str, str], endpoint: str, region: str, variables: Mapping[str, str] = {}
 ) -> dict[str, str]:
-    """`inherited` with the endpoint, dummy credentials and no source of real ones, and then with `variables`.
+    """Return `inherited` with the endpoint, dummy credentials and no source of real ones, and then with `variables`.
 
     The endpoints of other services stay.
     """

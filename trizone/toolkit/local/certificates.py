@@ -39,7 +39,7 @@ class Pair:
 
 
 def new_authority(cluster_id: str, now: datetime, days: int = AUTHORITY_DAYS) -> Pair:
-    """An authority for one cluster. Raises CommandError."""
+    """Create a self-signed authority for one cluster. Raises CommandError."""
     if not CLUSTER_ID.match(cluster_id):
         raise CommandError(
             f"The cluster id {cluster_id!r} cannot stand in certificates: it is to be of a-z, 0-9 and dashes, up to 63."
@@ -56,7 +56,7 @@ def new_authority(cluster_id: str, now: datetime, days: int = AUTHORITY_DAYS) ->
 def new_certificate(
     authority: Pair, cluster_id: str, role: str, name: str, hosts: Sequence[str], now: datetime, days: int = DAYS
 ) -> Pair:
-    """A certificate for a process of this role, or for HTTPS; `hosts` are names and addresses that clients may use."""
+    """Issue a certificate for a role, or for HTTPS. `hosts` are the names and addresses that clients may use."""
     key = ec.generate_private_key(ec.SECP256R1())
     names: list[x509.GeneralName] = []
     uses = [ExtendedKeyUsageOID.SERVER_AUTH]
@@ -101,7 +101,7 @@ def keep_previous(folder: Path, name: str) -> list[Path]:
 
 
 def read_authority(folder: Path) -> tuple[Pair, str]:
-    """The authority in a folder, and its cluster's id. Raises CommandError."""
+    """Return the authority in a folder, and its cluster's id. Raises CommandError."""
     try:
         certificate = x509.load_pem_x509_certificate((folder / "ca.pem").read_bytes())
         key = load_pem_private_key((folder / "ca-key.pem").read_bytes(), password=None)
@@ -117,7 +117,7 @@ def read_authority(folder: Path) -> tuple[Pair, str]:
 
 
 def now() -> datetime:
-    """The time of the machine's clock."""
+    """Return the time of the machine's clock."""
     return datetime.now(UTC)
 
 
@@ -131,7 +131,7 @@ def _replace(path: Path, content: bytes, mode: int) -> None:
 
 
 def _name(common: str) -> x509.Name:
-    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common[:64])])
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common[:64])])  # X.509 allows 64 characters
 
 
 def _builder(
@@ -164,7 +164,7 @@ def _usage(*, signs: bool) -> x509.KeyUsage:
 
 
 def _host(host: str) -> x509.GeneralName:
-    """A name or an address, as an alternative name. Raises CommandError."""
+    """Convert a host name or an IP address to a subject alternative name. Raises CommandError."""
     try:
         return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:

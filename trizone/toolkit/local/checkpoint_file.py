@@ -1,4 +1,4 @@
-"""The checkpoint of a long command on disk, and the lock that keeps a second run away from it."""
+"""Stores and locks a checkpoint: the saved progress from which a long command, such as a copy, resumes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class CheckpointInUseError(CommandError):
 
 
 class CheckpointFile:
-    """One run of `command` at a time holds it, until `close`. All methods raise CommandError.
+    """A checkpoint's file, which one run of `command` at a time holds until `close`. All methods raise CommandError.
 
     Each save replaces the checkpoint, so the lock is on a second file, whose name ends in `lock_suffix`.
     """
@@ -41,7 +41,7 @@ class CheckpointFile:
                 ) from None
 
     def read(self) -> bytes | None:
-        """Return the file's content, if it exists. A file that was never a checkpoint is refused, to spare it."""
+        """Return the file's content, if it exists. Refuse any other kind of file, so that it is not overwritten."""
         with self._reporting():
             data = self.path.read_bytes() if self.path.exists() else None
         if data and is_other_file(data):

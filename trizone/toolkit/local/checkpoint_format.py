@@ -39,6 +39,7 @@ def decode_progress(data: bytes, kind: type[_Checkpoint], version_max: int) -> _
 
 def is_other_file(data: bytes) -> bool:
     """Return whether the content is no checkpoint, not even a damaged one."""
+    # NUL bytes are ignored: a crash can leave a file of them, and UTF-16 has them between the letters.
     return bool(data.strip(b"\0")) and b'"crc32"' not in data.replace(b"\0", b"")
 
 

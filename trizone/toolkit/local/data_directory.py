@@ -32,7 +32,7 @@ REGIONS_FORMAT = 1
 OWN_NAMES = {"lock", "config", "logs", "archive"}
 """The entries that a first start creates before it writes cluster.json, and the one that users may fill first."""
 LOCK_TIMEOUT_S = 3.0
-"""After a launcher was killed, its children need a moment to follow it."""
+"""How long to wait for the lock. After a launcher was killed, its children need a moment to exit."""
 
 T = TypeVar("T")
 Auth: TypeAlias = Literal["off", "warn", "enforce"]
@@ -140,6 +140,7 @@ class DataDirectory:
         processes.declare_open(self.path / "lock")
 
     def _take(self, deadline: float) -> None:
+        """Acquire the lock. Wait for it only while no living launcher holds it, and until `deadline`."""
         while not _try_lock(self.lock_descriptor):
             if time.monotonic() > deadline or self._has_living_owner():
                 self.unlock()
@@ -157,7 +158,7 @@ class DataDirectory:
             self._lock = None
 
     def in_use(self) -> bool:
-        """Whether a cluster runs on this folder."""
+        """Return whether a cluster runs on this folder."""
         try:
             descriptor = os.open(self.path / "lock", os.O_RDONLY | os.O_CLOEXEC)
         except OSError:
@@ -183,7 +184,7 @@ class DataDirectory:
         write_json(self._cluster_file, asdict(cluster))
 
     def ports(self) -> Ports:
-        """Ports of the last start. Empty when the file is damaged: others can be chosen."""
+        """Return the ports of the last start, or none if the file is damaged: others can be chosen."""
         try:
             return self._read(self.path / "ports.json", Ports) or {}
         except CommandError:
@@ -195,7 +196,7 @@ class DataDirectory:
             write_json(self.path / "ports.json", ports)
 
     def run_file(self) -> RunFile | None:
-        """The record of the current run, or of a killed one; see `in_use`."""
+        """Return the record of the current run, or of a killed one; see `in_use`."""
         return self._read(self.path / "run.json", RunFile)
 
     def write_run(self, run: RunFile) -> None:
@@ -207,6 +208,7 @@ class DataDirectory:
         (self.path / "run.json").unlink(missing_ok=True)
 
     def _read(self, path: Path, kind: type[T]) -> T | None:
+        """Read a JSON file as `kind`, or return None if it is missing. Raises CommandError."""
         try:
             content = json.loads(path.read_text(encoding="utf-8"))
         except (FileNotFoundError, NotADirectoryError):
@@ -219,7 +221,7 @@ class DataDirectory:
 
 
 def clusters_in(path: Path) -> list[DataDirectory]:
-    """The cluster in a data directory, or one for each region of `trizone up --regions`. Raises CommandError."""
+    """Return the cluster in a data directory, or each region of `trizone up --regions`. Raises CommandError."""
     directory = DataDirectory(path)
     if directory.cluster() is not None:
         return [directory]
@@ -229,7 +231,7 @@ def clusters_in(path: Path) -> list[DataDirectory]:
 
 
 def running_cluster(path: Path) -> DataDirectory:
-    """The one cluster that runs in a data directory. Raises CommandError."""
+    """Return the one cluster that runs in a data directory. Raises CommandError."""
     directory = clusters_in(path)[0]
     if directory.path != path.absolute():
         raise CommandError(f"{path} holds several regions; name one, as in --data {shlex.quote(str(directory))}")
@@ -239,16 +241,16 @@ def running_cluster(path: Path) -> DataDirectory:
 
 
 def known_replicators(path: Path) -> dict[str, int]:
-    """The replicators' ports by region, in the order of the last start. Raises CommandError."""
+    """Read the replicators' ports by region from regions.json, in the order of the last start. Raises CommandError."""
     try:
         content: Any = json.loads((path / REGIONS_FILE).read_text(encoding="utf-8"))
     except FileNotFoundError:
         return {}
     except (OSError, ValueError, RecursionError):
         raise CommandError(f"{path / REGIONS_FILE} cannot be read as JSON.") from None
-    found = (
-        content.get("replicators") if isinstance(content, dict) and content.get("format") == REGIONS_FORMAT else None
-    )
+    found = None
+    if isinstance(content, dict) and content.get("format") == REGIONS_FORMAT:
+        found = content.get("replicators")
     if not isinstance(found, dict) or not all(isinstance(port, int) for port in found.values()):
         raise CommandError(f"{path / REGIONS_FILE} does not hold what Trizone writes there.")
     return found

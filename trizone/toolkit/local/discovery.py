@@ -1,7 +1,9 @@
 """Finds the data directory of a `trizone up` on this machine by the address of its endpoint.
 
 The launcher listens on a Unix socket named after that address. Like the port, the name is released when the process
-dies, so it is never stale. Both ends talk only to their own user. It also holds a claim, by which clusters are listed.
+dies, so it is never stale. Both ends talk only to their own user.
+
+To be listed, the launcher also holds a *claim*: a folder that stays locked while its owner lives.
 """
 
 from __future__ import annotations
@@ -21,6 +23,7 @@ from trizone.toolkit.local.ports import ALL_ADDRESSES
 
 TIMEOUT_S = 5.0
 _LINK = "cluster"
+"""A symbolic link in the claim's folder. Its target is no path, but the text "PORT HOST DATA"."""
 
 
 class RunningCluster(NamedTuple):
@@ -47,7 +50,8 @@ async def announced(host: str, port: int, data: Path) -> AsyncIterator[None]:
     with contextlib.ExitStack() as stack:
         with contextlib.suppress(OSError):  # commands still find the cluster with --data
             bound = stack.enter_context(listening(_name(host, port)))
-            stack.callback((await asyncio.start_unix_server(answer, sock=bound)).close)
+            server = await asyncio.start_unix_server(answer, sock=bound)
+            stack.callback(server.close)
             folder = stack.enter_context(claims.claimed(f"{_name(host, port)}/{data}"))
             (folder / _LINK).symlink_to(f"{port} {host} {data}")
         yield
@@ -60,12 +64,15 @@ def running_clusters() -> list[RunningCluster]:
 
 
 def find_directory(host: str, port: int) -> Path | None:
-    """The data directory of this user's launcher that serves the address, if there is one."""
+    """Return the data directory of this user's launcher that serves the address, if there is one."""
     try:
         address = socket.gethostbyname(host)
     except (OSError, UnicodeError):
         return None
-    for served in [address, ALL_ADDRESSES] if ipaddress.ip_address(address).is_loopback else [address]:
+    candidates = [address]
+    if ipaddress.ip_address(address).is_loopback:
+        candidates.append(ALL_ADDRESSES)
+    for served in candidates:
         with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(TIMEOUT_S)
             connection.connect(address_of(_name(served, port)))

@@ -17,10 +17,13 @@ def write_output(path: Path, content: bytes, *, replaces: bool) -> None:
     Devices, pipes and files that cannot be renamed are written in place. Raises OSError, which is a FileExistsError if
     the file exists and `replaces` is false.
     """
-    if is_new := not (replaces and os.path.lexists(path)):
+    is_new = not (replaces and os.path.lexists(path))
+    if is_new:
         path.open("xb").close()
     try:
-        if not (path.is_file() and path.parent != Path("/dev") and _replace(path.resolve(), content)):
+        is_regular = path.is_file() and path.parent != Path("/dev")
+        was_replaced = is_regular and _replace(path.resolve(), content)
+        if not was_replaced:
             path.write_bytes(content)
     except BaseException:
         if is_new:
@@ -33,7 +36,8 @@ def _replace(path: Path, content: bytes) -> bool:
     path.open("ab").close()  # renaming would replace a read-only file too
     try:
         with tempfile.TemporaryDirectory(prefix=".trizone-", dir=path.parent) as folder:
-            with (draft := Path(folder, path.name)).open("wb") as file:
+            draft = Path(folder, path.name)
+            with draft.open("wb") as file:
                 file.write(content)
                 file.flush()
                 sync_file(file.fileno())

@@ -14,7 +14,10 @@ PARENT_VARIABLE = "TRIZONE_PARENT"
 
 
 def import_path() -> str:
-    """PYTHONPATH for children. A checkout comes first, but installed packages must not hide the standard library."""
+    """Return the PYTHONPATH with which a child process imports this copy of Trizone.
+
+    A checkout comes first. site-packages is not added, because its packages could then hide the standard library.
+    """
     home = Path(__file__).resolve().parents[3]
     own = "" if str(home) in map(os.path.realpath, site.getsitepackages()) else str(home)
     return os.pathsep.join(filter(None, (own, os.environ.get("PYTHONPATH"))))

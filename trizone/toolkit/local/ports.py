@@ -1,4 +1,4 @@
-"""Ports: finding free ones, and holding the one that routers share."""
+"""Chooses free ports for the processes of a local cluster, and holds the one that its routers share."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _reserved: set[int] = set()
 
 
 def resolve(host: str) -> str:
-    """The IPv4 address that --host means. Raises CommandError."""
+    """Return the IPv4 address that --host means. Raises CommandError."""
     if host and ":" not in host:
         with contextlib.suppress(OSError, UnicodeError):
             return socket.gethostbyname(host)
@@ -27,7 +27,7 @@ def resolve(host: str) -> str:
 
 
 def is_free(port: int) -> bool:
-    """Whether `port` is unbound on the loopback address."""
+    """Return whether `port` is unbound on the loopback address."""
     try:
         probe_port(HOST, port)
     except OSError:
@@ -38,8 +38,9 @@ def is_free(port: int) -> bool:
 def choose(
     wanted: dict[str, tuple[str, ...]], known: dict[str, dict[str, int]], *, shared: bool = False
 ) -> dict[str, dict[str, int]]:
-    """A port for every purpose of every process in `wanted`: the known one while it is free, else a new one.
+    """Reserve and return a port for every purpose (such as "metrics") of every process in `wanted`.
 
+    `known` has the ports of the last start, by process and purpose. Each is used again if it is free.
     The known ports of other processes are kept. `shared`: the launchers of sibling regions reserve the same known
     ports, so their reservations do not block them.
     """
@@ -72,7 +73,7 @@ def _reserve(port: int) -> bool:
 
 @contextlib.contextmanager
 def hold(port: int, host: str = HOST) -> Iterator[socket.socket]:
-    """A socket that keeps `port` (0: any free one) for processes of this user that set SO_REUSEPORT.
+    """Yield a socket that keeps `port` (0: any free one) for processes of this user that set SO_REUSEPORT.
 
     It never listens, and only reserves the port while a router restarts. Raises CommandError if the port is
     unavailable.

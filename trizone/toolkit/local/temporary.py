@@ -22,7 +22,7 @@ FREE_BYTES_MIN = 2 << 30
 
 @contextlib.contextmanager
 def temporary_folder() -> Iterator[Path]:
-    """A new folder that is removed on exit. Also removes abandoned ones."""
+    """Yield a new folder, and remove it afterwards. Abandoned folders are removed first."""
     try:
         parent = MEMORY if _has_room(MEMORY) else Path(tempfile.gettempdir())
     except FileNotFoundError:

@@ -28,17 +28,30 @@ SYNONYMS = {
 }
 """What other tools call our commands."""
 SHARED_OPTIONS = (
-    *("--config", "--endpoint", "--endpoint-url", "--seed", "--append"),
-    *("--stack", "--stage", "--parameter", "--single-process", "--root-status"),
-    *("--adopt-tables", "--checkpoint", "--restart", "--sam-env", "--pytest", "--ci"),
+    "--config",
+    "--endpoint",
+    "--endpoint-url",
+    "--seed",
+    "--append",
+    "--stack",
+    "--stage",
+    "--parameter",
+    "--single-process",
+    "--root-status",
+    "--adopt-tables",
+    "--checkpoint",
+    "--restart",
+    "--sam-env",
+    "--pytest",
+    "--ci",
 )
-"""Some commands got them after a release, so an abbreviation means one of them only if it fits no other option."""
+"""Options that some commands gained after a release. An abbreviation means one only if it fits no other option."""
 FIRST_OPTIONS = ("--ephemeral", "--credentials", "--data", "--help", "--nodes-per-zone", "--port", "--tls")
-"""The first release let one letter stand for each, so they win over later options."""
+"""Options that the first release let one letter stand for. An ambiguous abbreviation still means them."""
 
 
 class Parser(argparse.ArgumentParser):
-    """Answers wrong arguments with one line and exit code 2.
+    """An argument parser that answers wrong arguments with one line and exit code 2.
 
     It uses private members of argparse, which has no public way to list a parser's options, to choose among the
     matches of an abbreviation, or to learn which value was not a valid choice. Our tests check all three.
@@ -95,11 +108,13 @@ class Parser(argparse.ArgumentParser):
         return parsed, unknown
 
     def _get_option_tuples(self, option_string: str) -> Any:
+        """Return an abbreviation's matches, (action, option, ...), so that it keeps its meaning of earlier releases."""
         found = super()._get_option_tuples(option_string)
         found = [each for each in found if each[1] not in SHARED_OPTIONS] or found[:1]
         return [each for each in found if each[1] in FIRST_OPTIONS] or found
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
+        """Exit with a suggestion if the value is not among the argument's choices."""
         try:
             super()._check_value(action, value)
         except argparse.ArgumentError as error:
@@ -109,7 +124,10 @@ class Parser(argparse.ArgumentParser):
 
 
 def _meant(word: str, choices: list[str]) -> str | None:
-    return SYNONYMS[word] if word in SYNONYMS and SYNONYMS[word].split()[0] in choices else closest(word, choices)
+    """Return the choice that the user probably meant: a synonym, or else the closest spelling."""
+    if word in SYNONYMS and SYNONYMS[word].split()[0] in choices:
+        return SYNONYMS[word]
+    return closest(word, choices)
 
 
 def number_between(low: int, high: int) -> Callable[[str], int]:
@@ -146,7 +164,10 @@ port_number = number_between(0, 65_535)
 def byte_size(text: str) -> int:
     """Parse an argument that is a positive number of bytes, with an optional decimal or binary unit."""
     if found := re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?) ?(?:([kmgt])(i?))?b?", text.lower()):
-        size = round(float(found[1]) * (1024 if found[3] else 1000) ** " kmgt".index(found[2] or " "))
+        number, prefix, binary_mark = found.groups()
+        base = 1024 if binary_mark else 1000
+        exponent = "kmgt".index(prefix) + 1 if prefix else 0
+        size = round(float(number) * base**exponent)
         if 0 < size < 2**63:
             return int(size)
     raise argparse.ArgumentTypeError(f"{text!r} is not a size, such as 5000000, 500MB or 1GiB")

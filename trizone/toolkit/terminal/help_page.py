@@ -15,7 +15,8 @@ from typing import Final, NamedTuple
 
 from trizone.toolkit.terminal.text import BOLD, has_colours
 
-WIDTH_MIN, WIDTH_MAX = 50, 120
+WIDTH_MIN = 50
+WIDTH_MAX = 120
 NAME_WIDTH_MAX: Final = 24
 """A longer name gets a line of its own."""
 EXAMPLES_MAX: Final = 5
@@ -31,7 +32,12 @@ class Example(NamedTuple):
 def examples_of(prog: str) -> list[Example]:
     """Return the examples of a command, such as "trizone table", and those of its subcommands."""
     lines = Path(__file__).with_name("examples.txt").read_text(encoding="utf-8").splitlines()
-    return [Example(*line.partition("  # ")[::2]) for line in lines if f"{line} ".startswith(f"{prog} ")]
+    examples = []
+    for line in lines:
+        if f"{line} ".startswith(f"{prog} "):
+            command, _, purpose = line.partition("  # ")
+            examples.append(Example(command, purpose))
+    return examples
 
 
 def help_page(
@@ -41,6 +47,8 @@ def help_page(
 ) -> str:
     """Return a command's help, wrapped to the terminal. `groups` has the subcommands' names under their headings."""
     width = min(max(shutil.get_terminal_size().columns, WIDTH_MIN), WIDTH_MAX)
+
+    # Collect the rows (name, explanation) of the subcommands and arguments, by heading. --help comes last.
     lists = {
         title: [(name, subcommands[name].description or "") for name in names if name in subcommands]
         for title, names in (groups or {"Commands": subcommands}).items()
@@ -50,6 +58,8 @@ def help_page(
         title = (group.title or "").removeprefix("positional ")
         lists[title] = [(_name(each), explanation(each)) for each in sorted(actions, key=lambda it: it.dest == "help")]
     name_width = max(len(name) for rows in lists.values() for name, _ in rows if len(name) <= NAME_WIDTH_MAX)
+
+    # Lay out each section's lines.
     sections = {"Usage": _wrapped(_usage(command), width, "  ", "    ")}
     sections |= {title: list(_columns(rows, name_width, width)) for title, rows in lists.items() if rows}
     sections["Examples"] = list(_example_lines(command.prog))
@@ -57,6 +67,7 @@ def help_page(
         asking = command.prog.replace("trizone", "trizone help", 1)
         advice = f"Run '{asking} COMMAND' for a command's options and examples. The manual begins at docs/README.md."
         sections["Learn more"] = _wrapped(advice, width, "  ", "  ")
+
     heading = f"\x1b[{BOLD}m{{}}:\x1b[0m" if has_colours() else "{}:"
     page = _wrapped(f"{_capitalized(command.description or '')}.", width, "", "")
     for title, lines in sections.items():
@@ -78,13 +89,17 @@ def explanation(action: argparse.Action) -> str:
 
 
 def _default(action: argparse.Action) -> str:
+    """Return an argument's default as text, or "" if it has none worth showing."""
     value = action.default
     if action.required or action.nargs == 0 or value in (None, "", [], argparse.SUPPRESS):
         return ""
-    return f"./{value}" if isinstance(value, Path) else f"{value:g}" if isinstance(value, float) else str(value)
+    if isinstance(value, Path):
+        return f"./{value}"
+    return f"{value:g}" if isinstance(value, float) else str(value)
 
 
 def _name(action: argparse.Action) -> str:
+    """Return an argument as the help lists it, such as "--data DIR"."""
     value = "" if action.nargs == 0 else action.metavar or action.dest.upper().rpartition("_")[2]
     return f"{', '.join(sorted(action.option_strings, key=len))} {value}".strip()
 
@@ -99,7 +114,9 @@ def _usage(command: argparse.ArgumentParser) -> str:
             name = _name(action) + ("..." if action.nargs in ("*", "+", argparse.REMAINDER) else "")
             words.append(name if action.required and action.nargs != "*" else f"[{name}]")
     has_options = any(each.option_strings and each.dest not in ("help", "version") for each in command._actions)
-    return " ".join([command.prog, *(["[OPTIONS]"] if has_options else []), *words])
+    if has_options:
+        words.insert(0, "[OPTIONS]")
+    return " ".join([command.prog, *words])
 
 
 def _columns(rows: Sequence[tuple[str, str]], name_width: int, width: int) -> Iterator[str]:

@@ -14,7 +14,10 @@ from trizone.toolkit.terminal.text import printable, progress_bar
 
 
 class ProgressEvent(NamedTuple):
-    """A "status" replaces the previous status. A "step" reports finished work, and a "warning" needs attention."""
+    """One report of progress.
+
+    A "status" replaces the previous status. A "step" reports finished work, and a "warning" needs attention.
+    """
 
     kind: Literal["status", "step", "warning"]
     text: str
@@ -40,7 +43,7 @@ def print_progress(event: ProgressEvent) -> None:
 
 
 def print_progress_to_stderr(event: ProgressEvent) -> None:
-    """Do as `print_progress`, but leave standard output to the program that the work is a part of."""
+    """Print any event on standard error, to leave standard output to the program that the work is a part of."""
     print_progress(event._replace(kind="warning") if event.kind == "step" else event)
 
 

@@ -14,7 +14,11 @@ from typing import NamedTuple
 from trizone.errors import CommandError
 
 DELETE_ADVICE = "Nothing was changed; add --delete-items to go ahead."
-BOLD, RED, GREEN, YELLOW = "1", "31", "32", "33"
+# ANSI style codes.
+BOLD = "1"
+RED = "31"
+GREEN = "32"
+YELLOW = "33"
 
 
 class Styled(NamedTuple):
@@ -29,17 +33,19 @@ def print_table(columns: Sequence[str], rows: Iterable[Sequence[object]], *, if_
 
     Without rows, the text `if_empty` takes the table's place, if there is one.
     """
-    lines = [[Styled(column, BOLD) for column in columns], *([_cell(value) for value in row] for row in rows)]
+    lines = [[Styled(column, BOLD) for column in columns]]
+    for row in rows:
+        lines.append([_cell(value) for value in row])
     if if_empty and len(lines) == 1:
         print(if_empty)
         return
     widths = [max(len(cell.text) for cell in column) for column in zip(*lines, strict=True)]
     coloured = has_colours()
     for line in lines:
-        cells = (
-            (f"\x1b[{style}m{text}\x1b[0m" if style and coloured else text) + " " * (width - len(text))
-            for (text, style), width in zip(line, widths, strict=True)
-        )
+        cells = []
+        for (text, style), width in zip(line, widths, strict=True):
+            shown = f"\x1b[{style}m{text}\x1b[0m" if style and coloured else text
+            cells.append(shown + " " * (width - len(text)))
         print("  ".join(cells).rstrip())
 
 
@@ -49,7 +55,11 @@ def has_colours() -> bool:
 
 
 def _cell(value: object) -> Styled:
-    text, style = value if isinstance(value, Styled) else ("" if value is None else str(value), "")
+    if isinstance(value, Styled):
+        text, style = value
+    else:
+        text = "" if value is None else str(value)
+        style = ""
     return Styled(printable(text) or "-", style)
 
 
@@ -81,7 +91,8 @@ def confirm_loss(loss: str, advice: str = DELETE_ADVICE) -> None:
 
 def progress_bar(fraction: float, width: int = 20) -> str:
     """Draw a bar such as "[#####---------------]  25%". It rounds down, so only finished work shows 100%."""
-    return f"[{'#' * int(fraction * width):-<{width}}] {int(fraction * 100):3}%"
+    filled = "#" * int(fraction * width)
+    return f"[{filled.ljust(width, '-')}] {int(fraction * 100):3}%"
 
 
 def counted(count: int, noun: str) -> str:
