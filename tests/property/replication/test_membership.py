@@ -1,4 +1,8 @@
-"""Members come and go under random faults: nothing is lost, nobody reads the past, and whoever is left goes on."""
+"""Tests that replication stays safe, and recovers, when members change during random faults.
+
+`storm` simulates one partition under load, faults and membership changes. After every event it checks that no
+acknowledged write is lost and that no stale read is possible.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +14,9 @@ from trizone.replication.membership import Membership
 
 
 def check(seed: int, size: int, *, trims: bool) -> Membership:
-    """A storm; then five seconds to recover, and five without an election: who was removed and lingers disturbs nobody.
+    """Run a storm, allow five seconds to recover, and require five more with progress and without an election.
 
-    Returns the membership at the end.
+    Removed replicas that still run must not disturb the others. Return the final membership.
     """
 
     def prepare(world: MembershipWorld) -> None:
@@ -22,7 +26,8 @@ def check(seed: int, size: int, *, trims: bool) -> Membership:
     assert world.acknowledged > 20, "too little happened for the checks to mean anything"
     world.heal()
     world.run(5.0)
-    before, epochs = world.acknowledged, world.epochs()
+    before = world.acknowledged
+    epochs = world.epochs()
     world.run(5.0)
     assert world.acknowledged > before + 50
     assert len(epochs) == 1
@@ -38,8 +43,7 @@ def check(seed: int, size: int, *, trims: bool) -> Membership:
 @pytest.mark.parametrize("trims", [False, True])
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", tiered([0], slow=[1]))
-def test_members_come_and_go(seed: int, size: int, trims: bool) -> None:
-    """Safety after every event, and progress once the faults end, whoever the members are by then."""
+def test_membership_changes_are_safe_under_faults_and_writes_resume(seed: int, size: int, trims: bool) -> None:
     assert check(seed, size, trims=trims).version > 3, "too few changes for the checks to mean anything"
 
 
@@ -47,13 +51,12 @@ def test_members_come_and_go(seed: int, size: int, trims: bool) -> None:
 @pytest.mark.parametrize("trims", [False, True])
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", range(3000, 3080))
-def test_members_come_and_go_often(seed: int, size: int, trims: bool) -> None:
-    """The same, more often."""
+def test_membership_changes_are_safe_for_many_seeds(seed: int, size: int, trims: bool) -> None:
     check(seed, size, trims=trims)
 
 
 @pytest.mark.extended
-def test_same_seed_same_history() -> None:
+def test_the_same_seed_gives_the_same_history() -> None:
     """A failure can be repeated from its seed."""
     first, second = storm(98, 3), storm(98, 3)
     assert first.committed == second.committed

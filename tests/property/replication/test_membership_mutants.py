@@ -1,4 +1,7 @@
-"""Each mutant breaks one rule of changing members; the checks of the world must notice within a few histories."""
+"""Tests that the simulation in `worlds.membership` detects bugs in membership changes.
+
+Each *mutant* is a function that patches one bug into the product. It may also select the faults that expose the bug.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +28,10 @@ SEEDS = 40
 Mutant = Callable[[pytest.MonkeyPatch, MembershipWorld], None]
 
 
-def _counts(patch: pytest.MonkeyPatch, seen: Callable[[Membership], Membership]) -> None:
-    """Majorities are those of another membership than the one in force."""
-    reached, majority = quorum.reached_by_majority, quorum.is_majority
+def _patch_majorities(patch: pytest.MonkeyPatch, seen: Callable[[Membership], Membership]) -> None:
+    """Compute all majorities from `seen(membership)` instead of the real membership."""
+    reached = quorum.reached_by_majority
+    majority = quorum.is_majority
     patch.setattr(
         "trizone.replication.leadership.reached_by_majority", lambda membership, of: reached(seen(membership), of)
     )
@@ -37,17 +41,17 @@ def _counts(patch: pytest.MonkeyPatch, seen: Callable[[Membership], Membership])
 
 
 def counts_one_majority_of_a_joint_change(patch: pytest.MonkeyPatch, _: MembershipWorld) -> None:
-    """The new voters alone decide before the change is committed."""
-    _counts(patch, lambda membership: replace(membership, old_voters=()))
+    """Ignore the old voters of a joint membership."""
+    _patch_majorities(patch, lambda membership: replace(membership, old_voters=()))
 
 
 def counts_learners(patch: pytest.MonkeyPatch, _: MembershipWorld) -> None:
-    """Whoever has the log counts."""
-    _counts(patch, lambda membership: replace(membership, voters=(*membership.voters, *membership.learners)))
+    """Count learners as voters."""
+    _patch_majorities(patch, lambda membership: replace(membership, voters=(*membership.voters, *membership.learners)))
 
 
 def takes_an_old_replicas_acknowledgement_for_its_successors(patch: pytest.MonkeyPatch, world: MembershipWorld) -> None:
-    """Appends and their acknowledgements go by node: whichever replica is there takes them, and answers."""
+    """Let any replica on a node accept and acknowledge an Append that is addressed to another."""
     world.faults = ("isolate",)
     original = Replica.step
 
@@ -64,19 +68,19 @@ def takes_an_old_replicas_acknowledgement_for_its_successors(patch: pytest.Monke
     patch.setattr(Replica, "step", step)
 
 
-def stands_without_being_a_voter(patch: pytest.MonkeyPatch, world: MembershipWorld) -> None:
-    """Learners and removed replicas seek leadership as voters do."""
+def campaigns_without_being_a_voter(patch: pytest.MonkeyPatch, world: MembershipWorld) -> None:
+    """Let learners and removed replicas campaign."""
     world.faults = ("isolate", "freeze", "rumour")
     patch.setattr(Elections, "may_campaign", lambda self: not self._state.snapshot_need.lacks_state)
 
 
 def keeps_a_membership_that_was_replaced(patch: pytest.MonkeyPatch, _: MembershipWorld) -> None:
-    """An entry that is replaced leaves its membership in force."""
+    """Keep a membership in force after its log entry is overwritten."""
     patch.setattr(History, "cut", lambda _self, _position: False)
 
 
 def leaves_a_joint_membership_before_it_is_committed(patch: pytest.MonkeyPatch, world: MembershipWorld) -> None:
-    """The leader goes on to the new voters at once."""
+    """Switch to the new voters without a joint phase."""
     world.faults = ("isolate", "crash")
     original: Any = transitions.append_membership
 
@@ -87,7 +91,7 @@ def leaves_a_joint_membership_before_it_is_committed(patch: pytest.MonkeyPatch, 
 
 
 def serves_without_a_state(patch: pytest.MonkeyPatch, _: MembershipWorld) -> None:
-    """A log replica that was elected goes on to lead."""
+    """Let an elected log replica, which has no items, serve instead of handing over."""
     patch.setattr(Leadership, "serves", lambda self, _applied: self.old_leases_expired)
     patch.setattr(Leadership, "caught_up_voter", lambda _self: 0)
 
@@ -96,7 +100,7 @@ MUTANTS: list[Mutant] = [
     counts_one_majority_of_a_joint_change,
     counts_learners,
     takes_an_old_replicas_acknowledgement_for_its_successors,
-    stands_without_being_a_voter,
+    campaigns_without_being_a_voter,
     keeps_a_membership_that_was_replaced,
     leaves_a_joint_membership_before_it_is_committed,
     serves_without_a_state,
@@ -105,8 +109,8 @@ MUTANTS: list[Mutant] = [
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.__name__)
-def test_a_broken_rule_is_noticed(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Some history among the first few shows it, by a check or by an assertion of the core itself."""
+def test_the_simulation_detects_the_mutant(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
+    """At least one seed must fail a check of the simulation, or an assertion in the product."""
     for seed in range(SEEDS):
         with monkeypatch.context() as patch:
             try:

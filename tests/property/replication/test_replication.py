@@ -1,4 +1,8 @@
-"""Replication under random faults: safety after every event, and progress once the faults end."""
+"""Tests that replication with fixed members stays safe under random faults, and makes progress once they end.
+
+`storm` simulates one partition under load and faults. After every event it checks that no acknowledged write is lost
+and that no stale read is possible.
+"""
 
 from __future__ import annotations
 
@@ -14,27 +18,25 @@ LEASE_FAULTS = ("rumour", "hand over", "freeze")
 
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", tiered(range(2), slow=range(5)))
-def test_storm_then_calm(seed: int, size: int) -> None:
-    """Nothing acknowledged is lost, nobody reads the past; when the faults end, all replicas soon agree and go on."""
+def test_replication_is_safe_under_faults_and_writes_resume(seed: int, size: int) -> None:
     check_storm_then_calm(seed, size, FAULTS)
 
 
 @pytest.mark.parametrize("seed", tiered([100, 101], slow=range(102, 105)))
-def test_leases_alone(seed: int) -> None:
-    """Leaders are replaced while their lease runs, so that only the waiting of the next one keeps reads true."""
+def test_reads_are_never_stale_when_a_leader_is_replaced_during_its_lease(seed: int) -> None:
+    """With these faults, only the new leader's wait for the old lease prevents stale reads."""
     check_storm_then_calm(seed, 3, LEASE_FAULTS)
 
 
 def trims(world: World) -> None:
-    """Logs are trimmed all the time, so that whoever was away needs a snapshot."""
+    """Make the replicas trim their logs constantly, so that one that falls behind needs a snapshot."""
     world.trims = True
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", tiered([200, 201], slow=[202, 203]))
-def test_snapshots(seed: int, size: int) -> None:
-    """Logs are trimmed, followers fall behind, states get lost: snapshots bring all of it back."""
+def test_snapshots_restore_replicas_that_fell_behind_or_lost_their_state(seed: int, size: int) -> None:
     world = check_storm_then_calm(seed, size, (*FAULTS, "machine", "isolate"), trims)
     assert world.installs, "nobody needed a snapshot"
 
@@ -42,8 +44,7 @@ def test_snapshots(seed: int, size: int) -> None:
 @pytest.mark.soak
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", range(2000, 2100))
-def test_many_snapshots(seed: int, size: int) -> None:
-    """The same, more often."""
+def test_snapshots_restore_replicas_for_many_seeds(seed: int, size: int) -> None:
     check_storm_then_calm(seed, size, (*FAULTS, "machine", "isolate"), trims)
 
 
@@ -51,15 +52,14 @@ def test_many_snapshots(seed: int, size: int) -> None:
 @pytest.mark.parametrize("faults", [FAULTS, LEASE_FAULTS], ids=["all", "leases"])
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", range(1000, 1060))
-def test_many_storms(seed: int, size: int, faults: tuple[str, ...]) -> None:
-    """The same, more often."""
+def test_replication_is_safe_for_many_seeds(seed: int, size: int, faults: tuple[str, ...]) -> None:
     check_storm_then_calm(seed, size, faults)
 
 
 def check_storm_then_calm(
     seed: int, size: int, faults: tuple[str, ...], prepare_more: Callable[[World], None] = lambda _: None
 ) -> World:
-    """A storm of these faults; then four seconds to recover, and six without an election. Returns the world."""
+    """Run a storm, allow four seconds to recover, and require six more with progress and without an election."""
 
     def prepare(world: World) -> None:
         world.faults = faults
@@ -67,12 +67,13 @@ def check_storm_then_calm(
 
     world = storm(seed, size, prepare)
     assert world.acknowledged > 20, "too little happened for the checks to mean anything"
-    # Whoever lost its state cannot stand for a second who did not.
+    # With trimming, replicas can lose their state and then cannot campaign, so there is a leader less often.
     assert world.reads > (200 if world.trims else 500), "too few moments at which anybody could read"
     assert world.trims or not world.installs, "a snapshot where every log is whole"
     world.heal()
     world.run(4.0)
-    before, epochs = world.acknowledged, world.epochs()
+    before = world.acknowledged
+    epochs = world.epochs()
     world.run(6.0)
     assert world.acknowledged > before + 50
     assert len(epochs) == 1
@@ -81,7 +82,7 @@ def check_storm_then_calm(
     return world
 
 
-def test_same_seed_same_history() -> None:
+def test_the_same_seed_gives_the_same_history() -> None:
     """A failure can be repeated from its seed."""
     first, second = storm(99, 3), storm(99, 3)
     assert first.committed == second.committed

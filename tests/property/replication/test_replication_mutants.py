@@ -1,6 +1,7 @@
-"""Each mutant breaks one rule of replication; the checks of `worlds.replication` must notice within a few histories.
+"""Tests that the simulation in `worlds.replication` detects bugs in replication.
 
-A check that no mutant can fail proves nothing: whoever adds a rule adds its mutant here.
+Each *mutant* is a function that patches one bug in. It may also select the faults that expose the bug. A check that no
+mutant can fail proves nothing, so add a mutant here with every new rule.
 """
 
 from __future__ import annotations
@@ -29,19 +30,19 @@ Mutant = Callable[[pytest.MonkeyPatch, World], None]
 
 
 def skips_the_lease_wait(patch: pytest.MonkeyPatch, world: World) -> None:
-    """A new leader serves at once, whatever the votes say."""
+    """Let a new leader serve at once, ignoring the leases that the votes report."""
     world.faults = ("rumour",)
     patch.setattr("trizone.replication.elections.serve_from", lambda _timing, _left, now: now)
 
 
 def believes_the_vote_that_asks_for_least(patch: pytest.MonkeyPatch, world: World) -> None:
-    """A new leader serves as soon as one voter has no lease left, where it takes a majority."""
+    """Let a new leader serve once the old lease has expired on one voter, instead of on a majority."""
     world.faults = ("rumour",)
     patch.setattr(Ballot, "serve_from", lambda self, _membership: min(self.granted.values()))
 
 
 def keeps_reading_after_an_order(patch: pytest.MonkeyPatch, world: World) -> None:
-    """A leader reads on after it has ordered another to stand."""
+    """Let a leader serve reads after it has ordered a hand-over."""
     world.faults = ("hand over",)
     patch.setattr(
         Leadership, "serves", lambda self, applied: self.old_leases_expired and applied >= self.first_of_epoch
@@ -49,7 +50,7 @@ def keeps_reading_after_an_order(patch: pytest.MonkeyPatch, world: World) -> Non
 
 
 def counts_the_lease_from_the_answer(patch: pytest.MonkeyPatch, world: World) -> None:
-    """A leader counts from when the answer came, not from when the beat left."""
+    """Start the lease when a heartbeat's reply arrives, instead of when the heartbeat was sent."""
     world.faults = ("freeze",)
     original = LeaderBeats.answered
 
@@ -63,24 +64,24 @@ def counts_the_lease_from_the_answer(patch: pytest.MonkeyPatch, world: World) ->
 
 
 def answers_for_a_leader_it_left(patch: pytest.MonkeyPatch, world: World) -> None:
-    """A voter goes on answering the beats of the old leader."""
+    """Let a voter keep confirming the heartbeats of its former leader."""
     world.faults = ("rumour",)
     patch.setattr(FollowerBeats, "left", lambda _self, _partition: None)
 
 
 def forgets_its_promise_over_a_restart(_: pytest.MonkeyPatch, world: World) -> None:
-    """A voter that restarted reports no lease."""
+    """Let a restarted voter report that no lease is running."""
     world.faults = ("rumour",)
     world.restart_error = -1000.0
 
 
 def acknowledges_before_the_flush(_: pytest.MonkeyPatch, world: World) -> None:
-    """Votes and acknowledgements leave at once."""
+    """Send votes and acknowledgements before they are durable."""
     world.acknowledge_early = True
 
 
 def votes_for_any_log(patch: pytest.MonkeyPatch, _: World) -> None:
-    """A voter does not compare logs."""
+    """Grant votes without comparing logs."""
 
     def up_to_date(_self: Elections, _request: VoteRequest) -> bool:
         return True
@@ -89,16 +90,17 @@ def votes_for_any_log(patch: pytest.MonkeyPatch, _: World) -> None:
 
 
 def counts_its_own_unflushed_log(patch: pytest.MonkeyPatch, _: World) -> None:
-    """A leader counts itself before its flush."""
+    """Count the leader's unflushed entries towards the quorum."""
     original = Leadership.replicated
     patch.setattr(Leadership, "replicated", lambda self, _durable: original(self, self._log.last_position))
 
 
 def applies_before_the_flush(patch: pytest.MonkeyPatch, _: World) -> None:
-    """What is committed is applied although the own log may lose it."""
+    """Apply committed entries before they are durable in the replica's own log."""
 
     def done(self: Replica, duties: EffectsBuilder) -> Effects:
-        durable, self.durable = self.durable, self.commit
+        durable = self.durable
+        self.durable = self.commit
         effects: Effects = original(self, duties)
         self.durable = durable
         return effects
@@ -108,7 +110,7 @@ def applies_before_the_flush(patch: pytest.MonkeyPatch, _: World) -> None:
 
 
 def believes_a_commit_beyond_what_matches(patch: pytest.MonkeyPatch, _: World) -> None:
-    """A follower takes the leader's commit for entries that it has not compared."""
+    """Let a follower commit entries that it has not matched with the leader's."""
 
     def hear(self: Replica, position: int) -> None:
         transitions.commit_to(self, min(position, self.last_position))
@@ -117,19 +119,21 @@ def believes_a_commit_beyond_what_matches(patch: pytest.MonkeyPatch, _: World) -
 
 
 def ignores_drift(patch: pytest.MonkeyPatch, world: World) -> None:
-    """Clocks run apart by a fifth each and nobody allows for it."""
+    """Run every clock 20% fast or slow, and remove the margin for drift."""
     world.faults = ("rumour",)
     patch.setattr(Timing, "drift_margin", property(lambda _: 0.0))
     for node in world.nodes.values():
         node.rate = world.random.choice((0.8, 1.2))
 
 
-def stands_without_its_state(patch: pytest.MonkeyPatch, world: World) -> None:
-    """A replica that lost its state forgets that."""
-    world.trims, world.faults = True, ("machine",)
+def campaigns_without_its_state(patch: pytest.MonkeyPatch, world: World) -> None:
+    """Let a replica campaign although it has lost its applied state."""
+    world.trims = True
+    world.faults = ("machine",)
 
     def ask_around(self: Elections, now: float, duties: EffectsBuilder) -> None:
-        missing, self._state.snapshot_need = self._state.snapshot_need, SnapshotNeed(False, None)
+        missing = self._state.snapshot_need
+        self._state.snapshot_need = SnapshotNeed(False, None)
         original(self, now, duties)
         self._state.snapshot_need = missing
 
@@ -138,8 +142,9 @@ def stands_without_its_state(patch: pytest.MonkeyPatch, world: World) -> None:
 
 
 def keeps_a_log_that_parted_from_the_snapshot(patch: pytest.MonkeyPatch, world: World) -> None:
-    """What a follower has beyond an installed snapshot stays, though the snapshot is of another log."""
-    world.trims, world.faults = True, ("isolate", "crash")
+    """Keep a follower's entries after an installed snapshot, even if its log conflicts with the snapshot."""
+    world.trims = True
+    world.faults = ("isolate", "crash")
 
     def install(self: SnapshotRules, position: int, epoch: int, membership: Membership) -> Effects:
         if position <= self._state.last_position:
@@ -163,15 +168,15 @@ MUTANTS: list[Mutant] = [
     applies_before_the_flush,
     believes_a_commit_beyond_what_matches,
     ignores_drift,
-    stands_without_its_state,
+    campaigns_without_its_state,
     keeps_a_log_that_parted_from_the_snapshot,
 ]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.__name__)
-def test_a_broken_rule_is_noticed(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Some history among the first few shows it, by a check or by an assertion of the core itself."""
+def test_the_simulation_detects_the_mutant(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
+    """At least one seed must fail a check of the simulation, or an assertion in the product."""
     for seed in range(SEEDS):
         try:
             storm(seed, 3, lambda world: mutant(monkeypatch, world))

@@ -1,8 +1,8 @@
-"""The world of `replication` with members that come and go, whatever else goes wrong.
+"""Extends the simulation in `worlds.replication` with random membership changes.
 
-Replicas are added on spare nodes, full or with a log only, promoted one for another or alone, and removed, the leader
-too; removed ones are dropped at some time or linger, and their disks are lost. A voter's disk may be lost for good, as
-long as a majority of every set of voters that may count is left.
+Full and log-only replicas are added on spare nodes, and promoted with or without replacing a voter. Any voter may be
+removed, including the leader. A removed replica keeps running until it is wiped at a random time. A voter's disk may
+also be lost for good, provided that every set of voters that may be in force keeps a majority.
 """
 
 from __future__ import annotations
@@ -24,7 +24,10 @@ _encoded = lru_cache(Membership.encode)
 
 
 class MembershipWorld(World):
-    """Three or five founders and two spare nodes. `joined`: who was promoted, `log_replicas`: of a log only."""
+    """A simulation with `size` initial voters and two spare nodes.
+
+    `joined` holds the promoted replicas, and `log_replicas` those that keep only a log. `lost` counts lost disks.
+    """
 
     def __init__(self, seed: int, size: int = 3) -> None:
         super().__init__(seed, size, spares=2)
@@ -42,7 +45,7 @@ class MembershipWorld(World):
     # What is changed
 
     def reshape(self) -> None:
-        """Some leader takes one step, if it may."""
+        """Let each leader try a membership change, perhaps wipe removed replicas, and schedule the next round."""
         if not self.stormy:
             return
         for node in self.nodes.values():
@@ -53,12 +56,17 @@ class MembershipWorld(World):
 
     def _change(self, node: Node) -> None:
         replica = node.alive().replica
-        if replica.reconfiguration.may_change() and (change := self._choose(node)) is not None:
+        if not replica.reconfiguration.may_change():
+            return
+        change = self._choose(node)
+        if change is not None:
             node.alive().perform(replica.reconfiguration.change(change, node.now))
 
     def _choose(self, node: Node) -> Change | None:
+        """Draw the next membership change for the leader on `node`, or None."""
         replica = node.alive().replica
-        membership, random = replica.membership, self.random
+        membership = replica.membership
+        random = self.random
         ready = [
             learner for learner in membership.learners if self._is_ready(replica.match_of(learner), replica.commit)
         ]
@@ -74,16 +82,21 @@ class MembershipWorld(World):
         return None
 
     def _is_ready(self, match: int | None, commit: int) -> bool:
+        """Return whether a learner has caught up far enough to be promoted."""
         return bool(match) and (match or 0) >= commit - 20
 
     def _promotion(self, membership: Membership, learner: int) -> Change | None:
-        """With one voter less, unless there is room for one more; none if no full voter would be left that can lead."""
+        """Draw a change that promotes `learner` (0 for none), removes a voter, or does both.
+
+        Return None if it would leave fewer than two full voters, or no majority, with their disks.
+        """
         voters = list(membership.voters)
         alive = {node.replica for node in self.nodes.values()}
         gone = [voter for voter in voters if voter not in alive]
         if not learner or len(voters) >= self.voters_max or self.random.random() < 0.6:
             voters.remove(self.random.choice(gone or voters))
-        voters += [learner] if learner else []
+        if learner:
+            voters.append(learner)
         full = [voter for voter in voters if not membership.is_log_only(voter) and voter in alive]
         if len(full) < 2 or 2 * len([voter for voter in voters if voter in alive]) <= len(voters):
             return None
@@ -92,13 +105,17 @@ class MembershipWorld(World):
         return Promote(tuple(voters))
 
     def _open(self, membership: Membership) -> Change | None:
-        """A new replica on a spare node; sometimes a removed one lingers there, or it never hears that it is wanted."""
+        """Return a change that adds a learner on a spare node, or None if no node is free.
+
+        The learner usually starts at once. Sometimes it waits for a removed replica to be wiped, or never starts.
+        """
         taken = {self.places[member.replica] for member in membership.members}
         free = [node for node in self.nodes.values() if node.number not in taken and node.number not in self.awaited]
         free = [node for node in free if not node.replica or self.random.random() < 0.3]
         if not free:
             return None
-        node, member = self.random.choice(free), next(self.fresh)
+        node = self.random.choice(free)
+        member = next(self.fresh)
         log_only = self.random.random() < 0.3
         self.places[member] = node.number
         if log_only:
@@ -110,20 +127,25 @@ class MembershipWorld(World):
         return AddLearner(Member(member, node.number, log_only))
 
     def _begin(self, node: Node, replica: int) -> None:
-        """The node opens the replica, which knows nothing."""
-        node.replica, node.log_only = replica, replica in self.log_replicas
-        node.membership, node.disk = UNKNOWN, Disk()
+        """Start an empty replica on the node."""
+        node.replica = replica
+        node.log_only = replica in self.log_replicas
+        node.membership = UNKNOWN
+        node.disk = Disk()
         node.commit_checked = node.epoch_checked = 0
         node.start(new=True)
 
     def _begin_awaited(self, node: Node) -> None:
-        """Until now the node was taken: a second one opened there would overwrite a disk that nobody lost."""
+        """Start the replica that waited for this node.
+
+        The node stays reserved until now, so that no other replica starts there and has its disk overwritten.
+        """
         self._begin(node, self.awaited.pop(node.number))
 
     # What goes for good
 
     def _wipe(self, node: Node) -> None:
-        """The node is there, and has nothing."""
+        """Remove the node's replica and its data, and schedule the start of any replica that waits for the node."""
         self.lost_disks[node.replica] = node.disk
         node.member = None
         node.replica = 0
@@ -132,7 +154,7 @@ class MembershipWorld(World):
             self.after(self.random.uniform(0.1, 1.0), partial(self._begin_awaited, node))
 
     def _drop_someone(self) -> None:
-        """An order reaches one that is no member any more, in a membership as new as any that it knows of."""
+        """Wipe at random the replicas that the latest committed membership omits, unless they know a newer one."""
         for node in self.nodes.values():
             if node.member is not None and node.member.replica.membership_committed:
                 membership = node.member.replica.membership
@@ -155,7 +177,7 @@ class MembershipWorld(World):
                 self.fail(f"node {node.number} has a membership that its log does not hold")
 
     def storm(self) -> None:
-        """Now and then a disk is lost instead of what else goes wrong."""
+        """Inject one random fault, and occasionally destroy a disk as well."""
         if self.stormy and "lose" in self.faults and self.random.random() < 0.06:
             node = self.random.choice(list(self.nodes.values()))
             if node.replica and self._may_be_lost(node.replica):
@@ -164,7 +186,7 @@ class MembershipWorld(World):
         super().storm()
 
     def _sets(self) -> list[tuple[int, ...]]:
-        """Every set of voters that may count, as far as anybody running knows, or ever knew to be committed."""
+        """Return the sets of voters of the latest committed membership, and of newer ones on running replicas."""
         known = [node.member.replica.membership for node in self.nodes.values() if node.member is not None]
         return [
             voters
@@ -174,12 +196,12 @@ class MembershipWorld(World):
         ]
 
     def may_lose_state(self, victim: Node) -> bool:
-        """Whoever is without its state does not stand: not where a voter is gone for good as well."""
+        """Also require that no voter is lost for good, because a replica without its state cannot campaign."""
         there = {node.replica for node in self.nodes.values()}
         return super().may_lose_state(victim) and all(there.issuperset(voters) for voters in self._sets())
 
     def _may_be_lost(self, replica: int) -> bool:
-        """Whether a majority of every set that may count, full voters among it, is left with all that it needs."""
+        """Return whether every set of voters would keep a majority and two intact full replicas without `replica`."""
         replicas = [node for node in self.nodes.values() if node.replica]
         if any(
             node.member is None or node.disk.applied < node.disk.first - 1 for node in replicas if not node.log_only
@@ -197,7 +219,7 @@ STORM = 20.0
 
 
 def storm(seed: int, size: int, prepare: Callable[[MembershipWorld], None] = lambda _: None) -> MembershipWorld:
-    """A world after some seconds of load, faults and changes. Raises ViolationError."""
+    """Run a new world under load, faults and changes for `STORM` seconds, and return it. Raises ViolationError."""
     world = MembershipWorld(seed, size)
     prepare(world)
     world.after(0.0, world.load)

@@ -1,9 +1,11 @@
-"""A partition's replicas in virtual time, with everything going wrong, and checks after every event.
+"""Simulates one partition's replicas in virtual time under random faults, and checks safety after every event.
 
-One seed gives one history. Messages are late, lost, doubled and overtake each other; nodes crash (and lose what was not
-flushed; a machine loses its clock and its state too, and sometimes its snapshot), freeze, and are cut off in one or
-both directions; clocks run apart as far as `Timing.drift` allows. A broken promise raises `ViolationError` with the
-seed.
+The seed determines the whole run. Messages are delayed, lost, duplicated and reordered. Nodes freeze, are cut off in
+one or both directions, and crash, losing their unflushed records. A machine crash also loses the clock, the applied
+state and sometimes the snapshot. Clocks drift as far as `Timing.drift` allows. A failed check raises `ViolationError`.
+
+A *storm* is the period with faults. A *rumour* is a false report that the leader is gone. A *lane* is a leader's
+connection to one follower, and carries one Append at a time. A *beat* is a heartbeat.
 """
 
 from __future__ import annotations
@@ -30,13 +32,14 @@ Content = Message | Beat | BeatReply
 
 
 class ViolationError(AssertionError):
-    """A promise of replication was broken."""
+    """A violation of one of replication's safety properties."""
 
 
 class Node:
-    """One node with its replica, its clock and its beats.
+    """A simulated node with at most one replica, its own clock, and heartbeats.
 
-    `replica`: its id, 0 for none; a founder has its node's number. `member` is None while the node is down.
+    `replica` is the replica's id, or 0 for none. On a `founder`, which holds an initial voter, it equals the node's
+    number. `member` is None while the node is down.
     """
 
     def __init__(self, world: World, number: int, *, founder: bool = True) -> None:
@@ -61,7 +64,7 @@ class Node:
         return self.offset + self.rate * self.world.time
 
     def start(self, *, new: bool = False) -> None:
-        """A new process on what the disk holds. Does nothing on a node without a replica."""
+        """Start a process from the contents of the disk. Do nothing on a node without a replica."""
         world = self.world
         if not self.replica:
             return
@@ -95,7 +98,7 @@ class Node:
         self.later(world.random.uniform(0, world.timing.beat), self.beat)
 
     def crash(self, *, machine: bool) -> None:
-        """The process ends, or the whole machine: the state on it is then not trusted, and its clock begins anew."""
+        """Kill the process. A `machine` crash also loses the applied state and resets the clock."""
         self.member = None
         if machine:
             self.disk.applied = 0
@@ -104,7 +107,7 @@ class Node:
                 self.disk.snapshot = 0
 
     def later(self, delay: float, what: Callable[[], None]) -> None:
-        """Does `what` after a while, unless the process has ended by then; a frozen one does it when it thaws."""
+        """Schedule `what` in this process. It is dropped if the process ends, and postponed while it is frozen."""
         incarnation = self.incarnation
 
         def happen() -> None:
@@ -120,8 +123,9 @@ class Node:
         self.world.after(delay, happen)
 
     def beat(self) -> None:
-        """The beat timer: beats to every peer, overdue elections, the leader's majority."""
-        member, world = self.alive(), self.world
+        """Do the periodic work: check the quorum, start overdue elections, send heartbeats, and sometimes trim."""
+        member = self.alive()
+        world = self.world
         member.perform(member.replica.elections.check_quorum(self.now))
         for peer, beats in self.follows.items():
             if PARTITION in beats.overdue(self.now):
@@ -146,8 +150,10 @@ class Node:
 
     def fetch_snapshot(self) -> None:
         """Bring a snapshot here from the node that was named, if it can be reached, and begin to install it."""
-        member, self.installing = self.alive(), False
-        wanted, asked = member.replica.wanted_snapshot, member.install
+        member = self.alive()
+        self.installing = False
+        wanted = member.replica.wanted_snapshot
+        asked = member.install
         if wanted is None or asked is None:
             member.install = None
             return
@@ -168,12 +174,12 @@ class Node:
         member.begin_install(source.disk.entries[: source.disk.snapshot], membership)
 
     def finish_install(self) -> None:
-        """The snapshot's state is in place."""
+        """Replace the applied state with the installed snapshot."""
         self.installing = False
         self.alive().finish_install()
 
     def hear_rumour(self) -> None:
-        """The leader is said to be gone. Sometimes the process ends over it."""
+        """Tell the replica that its leader is gone, and sometimes restart the process right afterwards."""
         member = self.alive()
         member.perform(member.replica.elections.leader_gone(member.replica.epoch, self.now))
         if self.world.random.random() < 0.3:
@@ -181,22 +187,22 @@ class Node:
             self.start()
 
     def start_election(self) -> None:
-        """Stands out of turn."""
+        """Start an election without waiting for the timeout."""
         member = self.alive()
         member.perform(member.replica.elections.start_election(self.now))
 
     def send_beats(self) -> None:
-        """One beat to each peer."""
+        """Send one heartbeat to each peer."""
         for peer, beats in self.leads.items():
             self.world.send(self.number, peer, beats.beat(self.now))
 
     def alive(self) -> Member:
-        """The running member."""
+        """Return the member, which must be running."""
         assert self.member is not None
         return self.member
 
     def receive(self, sender: int, content: Content) -> None:
-        """A message that has arrived."""
+        """Handle a message from the node `sender`."""
         member = self.alive()
         match content:
             case Beat():
@@ -217,8 +223,9 @@ class Node:
                 member.perform(member.replica.step(content, self.now))
 
     def after_event(self) -> None:
-        """Sees to everything that the member's queues ask for, then has the world checked."""
-        member, world = self.alive(), self.world
+        """Schedule the disk work that the last event queued, send its messages, and set the timer."""
+        member = self.alive()
+        world = self.world
         if member.unflushed and not self.flushing:
             self.flushing = True
             self.later(world.flush_time(), self.flush)
@@ -244,7 +251,7 @@ class Node:
         self.arm()
 
     def pump(self) -> None:
-        """Fills free lanes."""
+        """Send the next Append on each free lane."""
         member = self.alive()
         for peer in [each.replica for each in member.replica.membership.members]:
             if peer not in self.lane_busy and member.replica.has_append_for(peer):
@@ -255,13 +262,13 @@ class Node:
                     self.later(LANE_TIMEOUT, partial(self.lane_timeout, peer, token))
 
     def lane_timeout(self, peer: int, token: int) -> None:
-        """No answer came."""
+        """Break the lane if the Append that `token` identifies is still unanswered."""
         if self.lane_busy.get(peer) == token:
             del self.lane_busy[peer]
             self.alive().replica.sending.lane_broken(peer)
 
     def flush(self) -> None:
-        """The flush that was under way ends; what came since is the next one's."""
+        """Complete the running flush, and schedule the switch to a snapshot that it made durable."""
         self.flushing = False
         member = self.alive()
         installed = any(isinstance(record, Installed) for record in member.unflushed)
@@ -270,7 +277,7 @@ class Node:
             self.later(self.world.random.uniform(0.001, 0.2), self.finish_install)
 
     def apply(self) -> None:
-        """Applies what was handed out."""
+        """Apply the queued entries, and report each to the world."""
         self.applying = False
         member = self.alive()
         member.load(self.world.random.randint(1, 4))
@@ -278,7 +285,7 @@ class Node:
             self.world.applied(self, entry)
 
     def arm(self) -> None:
-        """Sets the timer for the replica's deadline."""
+        """Set the timer for the replica's deadline."""
         deadline = self.alive().replica.deadline()
         if deadline is None or deadline == self.timer_at:
             return
@@ -286,13 +293,13 @@ class Node:
         self.later(max(0.0, (deadline - self.now) / self.rate) + 1e-6, self.tick)
 
     def tick(self) -> None:
-        """The timer went off."""
+        """Handle the expiry of the timer."""
         self.timer_at = float("inf")
         self.alive().perform(self.alive().replica.tick(self.now))
 
 
 class World:
-    """The nodes, the network between them, the faults, and what must hold."""
+    """The whole simulation: nodes, network, event queue, faults, load and safety checks."""
 
     def __init__(self, seed: int, size: int = 3, timing: Timing | None = None, spares: int = 0) -> None:
         self.seed = seed
@@ -301,7 +308,7 @@ class World:
         self.numbers = list(range(1, size + spares + 1))
         self.membership = Membership(tuple(self.numbers[:size]))
         self.places = {number: number for number in self.membership.voters}
-        """Replica → node, of all that there ever were."""
+        """The node of every replica that has ever existed."""
         self.time = 0.0
         self.ties = count()
         self.events: list[tuple[float, int, Callable[[], None]]] = []
@@ -313,14 +320,17 @@ class World:
         self.installs = 0
         self.memory_bytes = self.random.choice((300, 1 << 20))
         self.cut: dict[tuple[int, int], float] = {}
+        """The time until which each link (sender, receiver) is down."""
         self.leaders: dict[int, int] = {}
+        """The replica that led each epoch."""
         self.committed: list[Entry] = []
         self.known: dict[tuple[int, int], tuple[Entry, int]] = {}
+        """By position and epoch: the entry first seen there, and the epoch of the entry before it."""
         self.proposed = 0
         self.reads = 0
         self.acknowledged = 0
         self.lost_disks: dict[int, Disk] = {}
-        """What replicas held that are gone for good: who is gone does not vote for anybody either."""
+        """The disks of wiped replicas. They still count as copies, because a wiped replica never votes again."""
         self.unchecked: set[int] = set()
         """The nodes that have run since the last check. No other node's state can have changed."""
         self.nodes: dict[int, Node] = {}
@@ -330,11 +340,11 @@ class World:
     # Running
 
     def after(self, delay: float, what: Callable[[], None]) -> None:
-        """An event; equal times run oldest first."""
+        """Schedule `what` in `delay` seconds. Events with equal times run in the order of scheduling."""
         heappush(self.events, (self.time + delay, next(self.ties), what))
 
     def run(self, duration: float, check: bool = True) -> None:
-        """Lets time pass, checking after every event."""
+        """Run the events of the next `duration` seconds. With `check`, check safety after each."""
         end = self.time + duration
         while self.events and self.events[0][0] <= end:
             self.time, _, what = heappop(self.events)
@@ -344,16 +354,16 @@ class World:
         self.time = end
 
     def flush_time(self) -> float:
-        """Seconds that one flush takes."""
+        """Draw the duration of one flush, in seconds."""
         slow = self.stormy and self.random.random() < 0.05
         return self.random.uniform(0.1, 0.5) if slow else self.random.uniform(0.0005, 0.005)
 
     def is_cut(self, sender: int, to: int) -> bool:
-        """Whether nothing gets from the one to the other."""
+        """Return whether the link from `sender` to `to` is down."""
         return self.cut.get((sender, to), 0.0) > self.time
 
     def may_lose_state(self, victim: Node) -> bool:
-        """Whether every other node has its state or a snapshot to make it from: no more than one may lose both."""
+        """Return whether `victim` may lose both its state and its snapshot. Only one node at a time may lack both."""
         return self.trims and all(
             max(node.disk.applied, node.disk.snapshot) >= node.disk.first - 1
             for node in self.nodes.values()
@@ -361,12 +371,13 @@ class World:
         )
 
     def send(self, sender: int, to: int, content: Content) -> None:
-        """Puts a message on the network."""
+        """Send a message. During a storm it may be lost, duplicated or delayed."""
         copies = 1
         if self.stormy:
             if self.is_cut(sender, to) or self.random.random() < 0.03:
                 return
-            copies += self.random.random() < 0.03
+            if self.random.random() < 0.03:
+                copies = 2
         incarnation = self.nodes[to].incarnation
         for _ in range(copies):
             late = self.stormy and self.random.random() < 0.05
@@ -374,7 +385,7 @@ class World:
             self.after(delay, lambda: self.arrive(sender, to, incarnation, content))
 
     def arrive(self, sender: int, to: int, incarnation: int, content: Content) -> None:
-        """Hands a message to the process that it was meant for."""
+        """Deliver a message, unless its receiver has crashed since it was sent."""
         node = self.nodes[to]
         if node.member is not None and node.incarnation == incarnation:
             node.later(0.0, lambda: node.receive(sender, content))
@@ -382,7 +393,7 @@ class World:
     # What goes wrong, and the load
 
     def storm(self) -> None:
-        """One fault now, the next a little later."""
+        """Inject one random fault and schedule the next, until `heal` is called."""
         if not self.stormy:
             return
         leading = self._leading_nodes()
@@ -417,7 +428,7 @@ class World:
             member.perform(member.replica.elections.hand_over(to, node.now))
 
     def _rumour(self, candidate: int) -> None:
-        """Followers hear that their leader is gone, and one stands at once: leases alone keep the promises then."""
+        """Tell the followers that their leader is gone, and make one campaign. Only leases then prevent stale reads."""
         for node in self.nodes.values():
             if node.member is not None and node.member.replica.role == "follower":
                 node.later(0.0, node.hear_rumour)
@@ -427,19 +438,19 @@ class World:
         return [node for node in self.nodes.values() if node.member and node.member.replica.role == "leader"]
 
     def restart(self, node: Node) -> None:
-        """Starts a node that is down."""
+        """Start the node if it is down."""
         if node.member is None:
             node.start()
 
     def heal(self) -> None:
-        """No more faults; everything is up."""
+        """End the faults, and resume or restart every node."""
         self.stormy = False
         for node in self.nodes.values():
             node.frozen_until = 0.0
             self.restart(node)
 
     def load(self) -> None:
-        """Every serving leader proposes now and then; a deposed one that thinks it serves does, too."""
+        """Propose writes on every replica that believes it leads, even a deposed one, and schedule the next round."""
         for node in self.nodes.values():
             if node.member is not None and node.member.replica.may_write():
                 node.later(0.0, partial(self._propose, node))
@@ -455,11 +466,11 @@ class World:
             member.perform(member.replica.propose(payloads, node.now))
 
     def epochs(self) -> set[int]:
-        """The epochs that the members are in."""
+        """Return the current epochs of the running members."""
         return {node.member.replica.epoch for node in self.members() if node.member is not None}
 
     def members(self) -> list[Node]:
-        """The nodes of the members that run, as the newest membership says that is known to be committed."""
+        """Return the running nodes of the newest membership that is known to be committed."""
         replicas = [node.member.replica for node in self.nodes.values() if node.member is not None]
         known = [replica.membership for replica in replicas if replica.membership_committed]
         newest = max(known, key=lambda membership: membership.version)
@@ -468,17 +479,17 @@ class World:
     # What must hold
 
     def fail(self, text: str) -> None:
-        """A promise was broken."""
+        """Raise `ViolationError` with the seed and the time."""
         raise ViolationError(f"seed {self.seed}, time {self.time:.4f}: {text}")
 
     def applied(self, node: Node, entry: Entry) -> None:
-        """A leader that applies a command of its own epoch acknowledges it."""
+        """Count an applied entry as acknowledged to the client, if a leader applied a command of its own epoch."""
         replica = node.alive().replica
         if replica.role == "leader" and (entry.epoch, entry.kind) == (replica.epoch, NORMAL):
             self.acknowledged = max(self.acknowledged, entry.position)
 
     def check(self) -> None:
-        """Everything that can be seen from outside at this moment."""
+        """Check the nodes that have run since the last check, and all leases."""
         while self.unchecked:
             node = self.nodes[self.unchecked.pop()]
             if node.member is not None:
@@ -486,6 +497,7 @@ class World:
         self._check_leases()
 
     def _check_node(self, node: Node, member: Member) -> None:
+        """Check the node's right to its role, and its log against all that was committed. Record its new commits."""
         replica = member.replica
         if replica.role == "leader" and self.leaders.setdefault(replica.epoch, node.replica) != node.replica:
             self.fail(f"epoch {replica.epoch} has two leaders")
@@ -513,13 +525,14 @@ class World:
                 self.fail(f"leader {node.number} of epoch {replica.epoch} lacks committed entries")
 
     def _check_log(self, member: Member) -> None:
-        """The same position and epoch hold the same entry after the same epoch: then equal epochs mean equal logs."""
+        """Check Raft's log matching: position and epoch determine an entry, and the epoch of the one before it."""
         for entry in reversed(member.log[-8:]):
             before = member.log[entry.position - 2].epoch if entry.position > 1 else 0
             if self.known.setdefault((entry.position, entry.epoch), (entry, before)) != (entry, before):
                 self.fail(f"two entries at position {entry.position} of epoch {entry.epoch}")
 
     def _check_majority(self, entry: Entry, membership: Membership) -> None:
+        """Check that a committed entry is on the disks of a majority of each set of voters."""
         index = entry.position - 1
         disks = {**self.lost_disks, **{node.replica: node.disk for node in self.nodes.values()}}
         holders = [replica for replica, disk in disks.items() if disk.entries[index : index + 1] == [entry]]
@@ -528,7 +541,7 @@ class World:
                 self.fail(f"position {entry.position} is committed and on the disks of {holders} only, of {voters}")
 
     def _check_leases(self) -> None:
-        """Who may read has all that was acknowledged, and nobody newer may write."""
+        """Check that a replica that may read has every acknowledged write, and that no newer leader may write."""
         members = [(node, node.member.replica) for node in self.nodes.values() if node.member is not None]
         for node, replica in members:
             if not replica.may_read(node.now):
@@ -545,7 +558,7 @@ STORM = 12.0
 
 
 def storm(seed: int, size: int, prepare: Callable[[World], None] = lambda _: None) -> World:
-    """A world after some seconds of load and faults. Raises ViolationError."""
+    """Run a new world under load and faults for `STORM` seconds, and return it. Raises ViolationError."""
     world = World(seed, size)
     prepare(world)
     world.after(0.0, world.load)

@@ -1,4 +1,7 @@
-"""The smallest shell around a `Replica`: a disk that knows what is flushed, and lists of what waits to be done."""
+"""Runs a real `Replica` on a fake disk, for the tests of replication.
+
+A replica does no I/O, but returns effects. `Member` queues these, so that a test decides when each takes place.
+"""
 
 from __future__ import annotations
 
@@ -28,10 +31,10 @@ Record = HardState | Entry | Installed
 
 @dataclass
 class Disk:
-    """What is flushed. `applied` stands for the state, which a crash of the process leaves alone.
+    """A replica's durable data, which survives a crash of its process.
 
-    `entries` are all since position 1, so that they can be compared; those before `first` nobody may read any more.
-    `snapshot`: the position of the durable one, 0 for none.
+    `applied` is the last applied position, and represents the items. `entries` starts at position 1 so that tests can
+    compare logs, but those before `first` count as trimmed. `snapshot` is the snapshot's position, or 0 for none.
     """
 
     hard_state: HardState = field(default_factory=lambda: HardState(0, 0))
@@ -43,24 +46,25 @@ class Disk:
     """Position and membership of the snapshot with which the log began anew, if it did."""
 
     def write(self, record: Record) -> None:
-        """One record of the log, in order."""
+        """Store the next record of the log."""
         if isinstance(record, HardState):
             self.hard_state = record
         elif isinstance(record, Installed):
             self.snapshot = record.covered.position
             if record.covered.restarts:
-                self.entries, self.first = list(record.entries), self.snapshot + 1
+                self.entries = list(record.entries)
+                self.first = self.snapshot + 1
                 self.stands_on = ((self.snapshot, record.covered.membership),)
         else:
             put(self.entries, record)
 
     def restore(self) -> None:
-        """At a start: the state comes from the snapshot where the log does not begin early enough."""
+        """Reset the applied state to the snapshot, if the entries that it needs next have been trimmed."""
         if self.applied < self.first - 1:
             self.applied = self.snapshot
 
     def summary(self) -> LogSummary:
-        """What recovery tells the core; the entries stay on disk."""
+        """Return the summary of the log that recovery would pass to a `Replica`, without any entries."""
         spans: list[tuple[int, int]] = []
         for entry in self.entries[max(self.first - 2, 0) :]:
             if not spans or spans[-1][0] != entry.epoch:
@@ -75,16 +79,18 @@ class Disk:
 
 
 def put(entries: list[Entry], entry: Entry) -> None:
-    """Writes an entry at its position, in place of what was there and after."""
+    """Write an entry at its position, discarding the entries from that position on."""
     assert entry.position <= len(entries) + 1, "a gap on disk"
     del entries[entry.position - 1 :]
     entries.append(entry)
 
 
 class Member:
-    """One replica, its disk, and its queues: `outbox`, `unflushed`, `to_apply`, `woken`.
+    """A replica with its disk and its queued effects.
 
-    `committed`: the entries up to a position, for a log replica whose log begins after it.
+    `outbox` holds messages that are ready to send, `unflushed` the records and messages that wait for a flush,
+    `to_apply` committed entries, and `woken` the peers for which an Append is ready. `committed` returns the entries up
+    to a position. It is needed for a log-only replica whose log begins after that position.
     """
 
     def __init__(
@@ -128,7 +134,7 @@ class Member:
         )
 
     def perform(self, effects: Effects, installed: list[Entry] | None = None) -> None:
-        """Queues what the core asks for. `installed`: the entries that a snapshot just installed stands for."""
+        """Queue the replica's effects. `installed` holds the entries that a newly installed snapshot covers."""
         if effects.save is not None:
             self.unflushed.append(effects.save)
         if effects.covered is not None:
@@ -153,7 +159,7 @@ class Member:
         self.role_changes += effects.role_changed
 
     def flush(self) -> None:
-        """Everything handed over so far is durable; what waited for that may leave."""
+        """Write the queued records to the disk, and move the messages that waited for them to the outbox."""
         records, self.unflushed = self.unflushed, []
         last: Entry | None = None
         for record in records:
@@ -165,14 +171,15 @@ class Member:
             self.perform(self.replica.flushed(last.position, last.epoch))
 
     def load(self, count: int) -> None:
-        """Reads what the core wants to apply from the log."""
+        """Read up to `count` of the entries that the replica has requested from the log."""
         if self.loading is not None:
-            (first, last), self.loading = self.loading, None
+            first, last = self.loading
+            self.loading = None
             assert first >= self.disk.first, "loads what was trimmed"
             self.perform(self.replica.loaded(self.log[first - 1 : min(last, first + count - 1)]))
 
     def apply(self) -> list[Entry]:
-        """Applies what was handed out, and tells the core."""
+        """Apply the queued entries, notify the replica, and return them."""
         entries, self.to_apply = self.to_apply, []
         if entries:
             assert entries[0].position == self.disk.applied + 1, "applied out of order"
@@ -181,7 +188,7 @@ class Member:
         return entries
 
     def append_for(self, peer: int, max_bytes: int = 1 << 20) -> Append | None:
-        """The next message for a peer whose lane is free, read from the log if need be."""
+        """Return the next Append for the peer, if any, reading its entries from the log if necessary."""
         made = self.replica.sending.append_for(peer, max_bytes)
         if not isinstance(made, Fetch):
             return made
@@ -190,32 +197,32 @@ class Member:
         return self.replica.sending.fetched(made.peer, tuple(self.log[made.first_position - 1 : end - 1]))
 
     def trim(self, first: int) -> None:
-        """A snapshot of what is applied is made, and the log before `first` goes."""
+        """Snapshot the applied state, and trim the log before `first`."""
         if not self.replica.log_only:
             self.disk.snapshot = self.disk.applied
         self.disk.first = first
         self.replica.snapshots.trimmed(first)
 
     def begin_install(self, entries: list[Entry], membership: Membership) -> None:
-        """A snapshot of a log that begins with these entries, and of that membership, is durable here."""
+        """Tell the replica that a snapshot, which covers `entries` and has this membership, is on its disk."""
         assert self.install is not None
         self.install = None
         self.to_apply.clear()
         self.perform(self.replica.snapshots.install(entries[-1].position, entries[-1].epoch, membership), entries)
 
     def finish_install(self) -> None:
-        """Its record is flushed: its state takes the place of the old one."""
+        """Replace the applied state with the snapshot. Call this after the snapshot's record is flushed."""
         self.disk.applied = self.disk.snapshot
         self.perform(self.replica.snapshots.installed())
 
     def settle(self) -> None:
-        """Flushes, loads and applies until nothing waits."""
+        """Flush, load and apply until no such work is left."""
         while self.unflushed or self.to_apply or self.loading:
             self.flush()
             self.load(1000)
             self.apply()
 
     def sent(self) -> Iterable[Message]:
-        """Takes what is in the outbox."""
+        """Empty the outbox, and return its messages."""
         messages, self.outbox = self.outbox, []
         return messages

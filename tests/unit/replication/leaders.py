@@ -1,4 +1,7 @@
-"""A replica that leads, and its followers' answers."""
+"""Builds replica 1 of three, as a follower or a leader, for the unit tests of replication.
+
+A `Member` wraps the real `Replica` with a fake disk. The tests play replicas 2 and 3 by sending their messages.
+"""
 
 from __future__ import annotations
 
@@ -13,17 +16,17 @@ THREE = Membership((1, 2, 3))
 
 
 def entries(first: int, last: int, epoch: int = 1) -> tuple[Entry, ...]:
-    """Entries first..last of one epoch."""
+    """Return the entries from position `first` through `last`, all of one epoch."""
     return tuple(Entry(epoch, position, b"p%d" % position) for position in range(first, last + 1))
 
 
 def member(disk: Disk | None = None, contact: Contact | None = None, memory_bytes: int = 1 << 20) -> Member:
-    """Replica 1 of three."""
+    """Return replica 1 of three, just started and without a leader."""
     return Member(1, THREE, TIMING, disk=disk, contact=contact, memory_bytes=memory_bytes)
 
 
 def leading(disk: Disk | None = None, contact: Contact | None = None, memory_bytes: int = 1 << 20) -> Member:
-    """Replica 1 as a serving leader with the help of 2; all flushed and applied."""
+    """Return replica 1 as a serving leader, elected by replica 2, with its whole log flushed and applied."""
     it = member(disk, contact, memory_bytes)
     epoch = it.replica.epoch + 1
     it.perform(it.replica.elections.start_election(0.0))
@@ -40,5 +43,5 @@ def leading(disk: Disk | None = None, contact: Contact | None = None, memory_byt
 
 
 def acknowledge(it: Member, peer: int) -> None:
-    """The peer has all that the leader has."""
+    """Deliver the peer's acknowledgement of the leader's whole log."""
     it.perform(it.replica.step(AppendReply(peer, 1, it.replica.epoch, True, it.replica.last_position), 0.0))

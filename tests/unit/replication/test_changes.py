@@ -1,4 +1,4 @@
-"""The steps of a membership, its bytes, the memberships of a log, and majorities of two sets."""
+"""Tests membership changes: their steps, their encoding, their history in a log, and joint consensus."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ FOUR = Member(4, 104)
 JOINT = Membership((1, 2, 4), 3, (*MEMBERS, FOUR), (1, 2, 3))
 
 
-def test_a_replica_takes_anothers_place() -> None:
-    """Learner, joint, new set; each with a version of its own."""
+def test_a_voter_is_replaced_through_a_learner_and_a_joint_membership() -> None:
+    """Each of the three steps has its own version."""
     filling = apply_change(THREE, AddLearner(FOUR))
     assert (filling.version, filling.voters, filling.learners) == (2, (1, 2, 3), (4,))
     joint = apply_change(filling, Promote((1, 2, 4)))
@@ -28,13 +28,13 @@ def test_a_replica_takes_anothers_place() -> None:
 
 
 def test_learners_stay_when_a_joint_membership_is_left() -> None:
-    """Those who vote in neither set."""
+    """A learner is a member that votes in neither the old nor the new set."""
     joint = Membership((1, 2), 5, (*MEMBERS, FOUR), (1, 2, 3))
     assert leave_joint(joint).learners == (4,)
 
 
 @pytest.mark.parametrize(
-    ("membership", "change", "said"),
+    ("membership", "change", "message"),
     [
         (JOINT, AddLearner(Member(5, 105)), "joint"),
         (THREE, AddLearner(Member(3, 109)), "member already"),
@@ -45,20 +45,18 @@ def test_learners_stay_when_a_joint_membership_is_left() -> None:
         (Membership((1, 2), 1, (Member(1, 101), Member(2, 102, log_only=True))), Promote((2,)), "full voter"),
     ],
 )
-def test_an_impossible_change_is_refused(membership: Membership, change: Change, said: str) -> None:
-    """And nothing changes."""
-    with pytest.raises(ValueError, match=said):
+def test_an_impossible_change_is_refused(membership: Membership, change: Change, message: str) -> None:
+    with pytest.raises(ValueError, match=message):
         apply_change(membership, change)
 
 
 @pytest.mark.parametrize("membership", [UNKNOWN, THREE, JOINT, Membership((7,), 2**40, (Member(7, 2**63, True),))])
-def test_bytes_and_back(membership: Membership) -> None:
-    """With nodes, learners, old voters and log replicas."""
+def test_encoding_preserves_nodes_old_voters_and_log_replicas(membership: Membership) -> None:
     assert Membership.decode(membership.encode()) == membership
 
 
-def test_the_first_form_is_still_read() -> None:
-    """Voters alone, whose nodes it does not say."""
+def test_format_1_is_still_decoded_unless_truncated() -> None:
+    """Format 1 lists only the voters, without their nodes."""
     data = bytes.fromhex("01 0500000000000000 0200 0700000000000000 0900000000000000")
     assert Membership.decode(data) == Membership((7, 9), 5)
     for cut in range(len(data)):
@@ -66,8 +64,7 @@ def test_the_first_form_is_still_read() -> None:
             Membership.decode(data[:cut])
 
 
-def test_two_sets_need_a_majority_each() -> None:
-    """Of the old voters, and of the new."""
+def test_a_joint_membership_needs_majorities_of_the_old_and_the_new_voters() -> None:
     assert is_majority(JOINT, {1, 2})
     assert not is_majority(JOINT, {1, 4})
     assert not is_majority(JOINT, {2, 3})
@@ -76,9 +73,10 @@ def test_two_sets_need_a_majority_each() -> None:
     assert not is_majority(UNKNOWN, {1})
 
 
-def test_a_log_remembers_what_was_in_force() -> None:
-    """The last one counts, is void with its entry, and is what the log stands on once it is trimmed."""
-    second, third = apply_change(THREE, AddLearner(FOUR)), JOINT
+def test_history_tracks_the_membership_at_each_log_position() -> None:
+    """The latest membership applies. Truncating its entry reverts it, but trimming the log's start does not."""
+    second = apply_change(THREE, AddLearner(FOUR))
+    third = JOINT
     history = History([(0, THREE)])
     assert history.append([Entry(1, 4, second.encode(), MEMBERSHIP), Entry(1, 5, b"x")])
     assert not history.append([Entry(1, 6, b"y")])

@@ -1,4 +1,9 @@
-"""Beats between two nodes: what is confirmed, what is promised, who should stand, and what an idle beat costs."""
+"""Tests the heartbeats ("beats") between two nodes, which renew leases and detect dead leaders.
+
+One beat covers all partitions that a node leads: the node *enrols* each as a pair of partition and epoch. The reply
+*confirms* the pairs that the other node follows, and refuses the rest. A confirmation is a *promise* to respect the
+leader's lease. A partition whose beats have stopped is *overdue* for an election.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,10 @@ TIMING = Timing()
 
 
 class Pair:
-    """A leader's node, a follower's node, and which pairs the latter follows."""
+    """A leader's node and a follower's node.
+
+    `followed` holds each (partition, epoch) that the follower accepts. `asked` counts the look-ups in it.
+    """
 
     def __init__(self) -> None:
         self.leader = LeaderBeats()
@@ -24,33 +32,32 @@ class Pair:
         self.asked = 0
 
     def lead(self, partition: int, epoch: int = 1) -> None:
-        """Enrols, and follows."""
+        """Enrol the partition on the leader's node, and make the other node follow it."""
         self.leader.enrol(partition, epoch)
         self.follow(partition, epoch)
 
     def follow(self, partition: int, epoch: int = 1) -> None:
-        """The follower's replica accepted the leader."""
+        """Make the follower's replica accept the leader."""
         self.followed.add((partition, epoch))
         self.follower.followed(partition, 0.0)
 
     def leave(self, partition: int, epoch: int = 1) -> None:
-        """The follower's replica left the leader."""
+        """Make the follower's replica stop following the leader."""
         self.followed.discard((partition, epoch))
         self.follower.left(partition)
 
     def follows(self, partition: int, epoch: int) -> bool:
-        """What a node asks its replicas."""
+        """Return whether the follower's replica follows this epoch, and count the look-up."""
         self.asked += 1
         return (partition, epoch) in self.followed
 
     def exchange(self, sent: float, answered: float | None = None) -> tuple[int, ...]:
-        """One beat and its answer; the partitions refused."""
+        """Deliver one beat and its reply at the given times. Return the refused partitions."""
         received = self.follower.receive(self.leader.beat(sent), sent, self.follows)
         return self.leader.answered(received.reply, sent if answered is None else answered)
 
 
-def test_confirmed_from_sending() -> None:
-    """An answer counts from when its beat left."""
+def test_a_confirmation_counts_from_when_the_beat_was_sent() -> None:
     pair = Pair()
     pair.lead(7)
     assert pair.leader.confirmed_at(7, 1) == NEVER
@@ -60,8 +67,7 @@ def test_confirmed_from_sending() -> None:
 
 
 @pytest.mark.parametrize(("partition", "epoch"), [(7, 2), (8, 1)])
-def test_confirms_only_the_pair(partition: int, epoch: int) -> None:
-    """Another epoch or partition is not confirmed."""
+def test_a_reply_confirms_no_other_partition_or_epoch(partition: int, epoch: int) -> None:
     pair = Pair()
     pair.lead(7)
     pair.exchange(1.0)
@@ -69,7 +75,6 @@ def test_confirms_only_the_pair(partition: int, epoch: int) -> None:
 
 
 def test_a_beat_sent_before_enrolling_confirms_nothing() -> None:
-    """The answered beat must have held the pair."""
     pair = Pair()
     early = pair.leader.beat(1.0)
     pair.lead(7)
@@ -78,8 +83,7 @@ def test_a_beat_sent_before_enrolling_confirms_nothing() -> None:
     assert pair.leader.confirmed_at(7, 1) == NEVER
 
 
-def test_withdrawing_and_enrolling_anew_begins_anew() -> None:
-    """What was confirmed before does not count for the pair's next enrolment."""
+def test_enrolling_again_discards_the_earlier_confirmation() -> None:
     pair = Pair()
     pair.lead(7)
     pair.exchange(1.0)
@@ -90,7 +94,7 @@ def test_withdrawing_and_enrolling_anew_begins_anew() -> None:
 
 
 def test_a_refusal_keeps_the_last_confirmation() -> None:
-    """A partition that left is listed; it keeps its last confirmation, and others go on."""
+    """Every reply lists the refused partition, and still confirms the others."""
     pair = Pair()
     pair.lead(7)
     pair.lead(8)
@@ -105,7 +109,7 @@ def test_a_refusal_keeps_the_last_confirmation() -> None:
 
 
 def test_an_old_refusal_does_not_hit_a_new_epoch() -> None:
-    """An answer speaks of the pairs of its own beat."""
+    """A reply applies only to the epochs that its own beat listed."""
     pair = Pair()
     pair.leader.enrol(7, 1)
     reply = pair.follower.receive(pair.leader.beat(1.0), 1.0, pair.follows).reply
@@ -116,8 +120,7 @@ def test_an_old_refusal_does_not_hit_a_new_epoch() -> None:
     assert pair.leader.confirmed_at(7, 2) == 2.0
 
 
-def test_answers_out_of_order() -> None:
-    """A late answer to an older beat takes nothing back; one to a beat that was never sent is ignored."""
+def test_replies_to_older_or_unknown_beats_are_ignored() -> None:
     pair = Pair()
     pair.lead(7)
     beats = [pair.leader.beat(1.0), pair.leader.beat(2.0)]
@@ -129,11 +132,8 @@ def test_answers_out_of_order() -> None:
     assert pair.leader.last_answer_at == 2.1
 
 
-def test_commits_are_told_until_answered() -> None:
-    """A commit position rides on each beat until one that carried it is answered by a node that follows.
-
-    An Append that is already on its way may make the other node follow, and knows less.
-    """
+def test_a_commit_position_is_resent_until_a_following_node_answers() -> None:
+    """A refusal is not enough: an Append in flight may yet make the node follow, with an older commit position."""
     pair = Pair()
     pair.lead(7)
     pair.leader.enrol(8, 1)
@@ -155,8 +155,7 @@ def test_commits_are_told_until_answered() -> None:
     assert pair.leader.beat(1.5).commits == b""
 
 
-def test_enrolled_is_sorted_and_cached() -> None:
-    """The block of pairs is the same object until something changes."""
+def test_the_encoded_enrolments_are_sorted_and_reused_between_beats() -> None:
     pair = Pair()
     pair.leader.enrol(9, 1)
     pair.leader.enrol(7, 3)
@@ -165,8 +164,7 @@ def test_enrolled_is_sorted_and_cached() -> None:
     assert second.enrolled is first.enrolled
 
 
-def test_an_idle_beat_asks_nobody() -> None:
-    """While nothing changes, no replica is looked at, however many there are; a change is noticed at once."""
+def test_a_beat_consults_no_replica_until_something_changes() -> None:
     pair = Pair()
     for partition in range(1000):
         pair.lead(partition)
@@ -180,8 +178,8 @@ def test_an_idle_beat_asks_nobody() -> None:
     assert pair.exchange(60.0) == (999,)
 
 
-def test_a_new_pair_wants_a_beat() -> None:
-    """A lease hangs on the first beat of an epoch."""
+def test_enrolling_a_new_epoch_requests_an_immediate_beat() -> None:
+    """A new leader has no lease until its first beat is answered."""
     leader = LeaderBeats()
     leader.enrol(7, 1)
     assert leader.changed
@@ -193,8 +191,8 @@ def test_a_new_pair_wants_a_beat() -> None:
     assert leader.changed
 
 
-def test_a_promise_outlives_leaving() -> None:
-    """What was answered binds for a lease, although the replica left and other beats are answered after that."""
+def test_a_promise_is_kept_after_the_replica_stops_following() -> None:
+    """The promise lasts for a whole lease, even if later beats are answered for other partitions."""
     pair = Pair()
     pair.lead(7)
     pair.lead(8)
@@ -217,7 +215,7 @@ def test_a_promise_is_forgotten_only_after_its_lease_however_long() -> None:
         assert pair.follower.answered_at(7) == answered_at
 
 
-def test_withdrawn_pairs_are_named_once() -> None:
+def test_a_withdrawn_partition_is_reported_once() -> None:
     """A leader that resigned or restarted no longer enrols what it led."""
     pair = Pair()
     pair.lead(7)
@@ -232,8 +230,8 @@ def test_withdrawn_pairs_are_named_once() -> None:
     assert restarted.receive(Beat(1, b"", b""), 3.0, pair.follows).withdrawn == ()
 
 
-def test_silence_makes_each_partition_stand_once_in_its_own_time() -> None:
-    """Between the shortest and the longest election timeout after the last beat, and at different moments."""
+def test_silence_makes_each_partition_overdue_once_at_a_random_time() -> None:
+    """The times are spread between the shortest and the longest election timeout after the last beat."""
     pair = Pair()
     for partition in range(200):
         pair.lead(partition)
@@ -249,8 +247,7 @@ def test_silence_makes_each_partition_stand_once_in_its_own_time() -> None:
     assert len(set(moments.values())) > 50
 
 
-def test_a_beat_ends_the_silence() -> None:
-    """What was about to stand does not; a later silence counts from the new beat."""
+def test_a_beat_restarts_the_election_timeout() -> None:
     pair = Pair()
     pair.lead(7)
     pair.exchange(1.0)
@@ -261,7 +258,7 @@ def test_a_beat_ends_the_silence() -> None:
 
 
 def test_a_leader_that_never_enrols_is_overdue() -> None:
-    """It was followed, and died or resigned before its first beat, while its node goes on."""
+    """The leader died or resigned before its first beat, but its node still sends beats."""
     pair = Pair()
     pair.follow(7)
     pair.exchange(0.5)
@@ -271,7 +268,7 @@ def test_a_leader_that_never_enrols_is_overdue() -> None:
 
 
 def test_a_replica_that_left_is_not_overdue() -> None:
-    """A replica that follows another node is not that node's business."""
+    """The silence of its former leader no longer matters to it."""
     pair = Pair()
     pair.lead(7)
     pair.exchange(1.0)
@@ -280,7 +277,7 @@ def test_a_replica_that_left_is_not_overdue() -> None:
     assert pair.follower.overdue(5.0) == []
 
 
-def test_a_peer_is_in_doubt_while_it_is_silent_or_does_not_follow() -> None:
+def test_a_leader_notices_a_peer_that_is_silent_or_refuses() -> None:
     pair = Pair()
     assert not pair.leader.silent(100.0, 0.3), "nothing is led"
     pair.lead(7)
@@ -288,7 +285,7 @@ def test_a_peer_is_in_doubt_while_it_is_silent_or_does_not_follow() -> None:
     pair.exchange(1.0)
     assert not pair.leader.silent(1.2, 0.3)
     pair.exchange(1.1, answered=1.5)
-    assert pair.leader.silent(1.5, 0.3), "what comes late says little of now"
+    assert pair.leader.silent(1.5, 0.3), "a late reply does not show that the peer is still alive"
     pair.exchange(1.6)
     assert not pair.leader.silent(1.7, 0.3)
     pair.leave(7)

@@ -1,4 +1,8 @@
-"""What a leader sends to a log replica, and lets it trim."""
+"""Tests which entries a leader sends to a log replica, and which it lets that replica trim.
+
+A *log replica* stores the log but no items, and votes in place of an unavailable full replica. `Append.held` is the
+position up to which it may trim its log.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from trizone.replication.messages import Append, AppendReply
 
 
 def with_log_replica():
-    """Replica 1 leads, 2 has everything, 3 nothing, and the log replica 4 is a learner."""
+    """Return leader 1. Replica 2 has its whole log, 3 has nothing, and the log replica 4 is a learner."""
     it = leading()
     it.perform(it.replica.reconfiguration.change(AddLearner(Member(4, 104, log_only=True)), 1.0))
     it.flush()
@@ -47,7 +51,7 @@ def change(it, step, *peers):
 
 
 def standing_in():
-    """The log replica 4 votes instead of 3. Then 2 falls silent. Returns the leader and the last position of 2."""
+    """Make the log replica 4 vote instead of 3. Return the leader, and the last position that 2 acknowledges."""
     it = with_log_replica()
     acknowledge(it, 4)
     change(it, Promote((1, 2, 4)), 2, 4)
@@ -70,7 +74,7 @@ def test_a_second_log_replica_gets_what_only_one_full_voter_and_the_first_have()
     assert it.replica.sending.append_for(5, 1000).previous_position == on_both < it.replica.commit
 
 
-def test_entries_that_arrive_with_leave_to_trim_them_are_released_once_flushed():
+def test_entries_that_arrive_already_trimmable_are_released_once_flushed():
     """An idle partition gets no further Append, and would keep its node's whole log from being trimmed."""
     it = member()
     it.perform(it.replica.step(Append(2, 1, 1, 0, 0, entries(1, 3), 3, held=3), 0.0))

@@ -1,4 +1,4 @@
-"""A replica whose applied state turns out to be damaged: it steps aside, and goes on from the state made anew."""
+"""Tests a replica whose applied state (its items) is damaged: it cannot lead or apply until that is restored."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ PAYLOADS = [b"%d" % number for number in range(9)]
 
 
 def written(it: Member) -> Member:
+    """Make the leader commit and apply `PAYLOADS`, up to position 10, and return it."""
     it.perform(it.replica.propose(PAYLOADS, 2.0))
     it.flush()
     acknowledge(it, 2)
@@ -21,7 +22,7 @@ def written(it: Member) -> Member:
 
 
 def following() -> Member:
-    """Replica 1 that has applied ten entries of replica 2, which leads."""
+    """Return replica 1 after it has applied ten entries from its leader, replica 2."""
     it = Member(1, Membership((1, 2, 3)), Timing())
     it.perform(it.replica.step(Append(2, 1, 1, 0, 0, entries(1, 10), 10), 0.0))
     it.settle()
@@ -29,7 +30,7 @@ def following() -> Member:
     return it
 
 
-def test_a_leader_steps_down_and_neither_stands_nor_applies_until_it_is_restored() -> None:
+def test_a_leader_steps_down_and_neither_campaigns_nor_applies_until_it_is_restored() -> None:
     it = written(leading())
     it.perform(it.replica.snapshots.lose_state(3.0))
     assert it.replica.role == "follower"
@@ -42,7 +43,7 @@ def test_a_leader_steps_down_and_neither_stands_nor_applies_until_it_is_restored
     assert not it.replica.lacks_state
     assert [entry.position for entry in it.apply()] == [5, 6, 7, 8, 9, 10]
     it.perform(it.replica.tick(200.0))
-    assert list(it.sent()), "now it stands again"
+    assert list(it.sent()), "now it campaigns again"
 
 
 def test_a_state_that_is_restored_after_a_start_counts_as_committed() -> None:
@@ -68,22 +69,23 @@ def test_a_candidate_that_loses_its_state_does_not_win() -> None:
     assert it.replica.role == "follower"
 
 
-def test_entries_that_were_read_for_the_old_state_are_passed_over() -> None:
+def test_entries_that_were_loaded_for_the_lost_state_are_not_applied() -> None:
     it = following()
     it.disk.applied = 0
     it.perform(it.replica.snapshots.lose_state(1.0))
     it.perform(it.replica.snapshots.restored(0))
     assert it.loading == (1, 10)
-    late, it.loading = it.loading, None
+    first, last = it.loading
+    it.loading = None
     it.perform(it.replica.snapshots.lose_state(2.0))
-    it.perform(it.replica.loaded(it.log[late[0] - 1 : late[1]]))
+    it.perform(it.replica.loaded(it.log[first - 1 : last]))
     assert not it.apply()
     it.perform(it.replica.snapshots.restored(0))
     it.settle()
     assert it.disk.applied == 10
 
 
-def test_a_wanted_state_stays_wanted_while_the_log_goes_on() -> None:
+def test_a_repair_request_persists_while_new_entries_are_applied() -> None:
     it = following()
     it.replica.snapshots.request_repair(7)
     it.perform(it.replica.step(Append(2, 1, 1, 10, 1, entries(11, 12), 12), 1.0))
@@ -93,7 +95,7 @@ def test_a_wanted_state_stays_wanted_while_the_log_goes_on() -> None:
     assert it.replica.wanted_snapshot is None
 
 
-def test_the_state_of_another_replica_may_be_older_than_the_damaged_one() -> None:
+def test_a_repair_from_an_older_snapshot_reapplies_the_later_entries() -> None:
     it = following()
     it.replica.snapshots.request_repair(7)
     it.install = None

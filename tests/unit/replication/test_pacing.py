@@ -1,4 +1,8 @@
-"""The window of a node's elections, the extension of its timeouts, and its deadlines."""
+"""Tests how a node with many partitions paces their elections.
+
+`ElectionWindow` limits the elections that run at once. `Lateness` extends election timeouts while votes or timers are
+late. `Deadlines` keeps the next deadline of each partition.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +18,7 @@ TIMING = Timing()
 
 
 def full_window():
+    """Return a window whose slots for the nodes a, b and c are all taken, with twice as many elections waiting."""
     window = ElectionWindow()
     for partition in range(3 * ELECTIONS_AT_ONCE):
         window.enqueue(partition, "abc")
@@ -49,7 +54,7 @@ def test_unreachable_nodes_do_not_hold_up_partitions_on_other_nodes():
     assert window.admit(0.1) == [9999]
 
 
-def test_a_candidacy_may_outlast_its_own_record():
+def test_a_vote_in_a_very_long_candidacy_extends_nothing():
     lateness = Lateness(TIMING)
     lateness.votes_requested(1, 7, 0.0)
     lateness.votes_requested(1, 7, 1000.0)
@@ -58,6 +63,7 @@ def test_a_candidacy_may_outlast_its_own_record():
 
 
 def late_by_a_second():
+    """Return a `Lateness` that has seen one vote arrive a second after its request."""
     lateness = Lateness(TIMING)
     lateness.votes_requested(1, 7, 0.0)
     assert lateness.extension(0.9) == 0, "silence extends nothing"

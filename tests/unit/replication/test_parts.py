@@ -1,4 +1,4 @@
-"""The small parts of replication: quorum, membership, log, progress, timing."""
+"""Tests the building blocks of a replica: quorums, membership, timing, the log, and a follower's `Progress`."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from trizone.replication.quorum import is_majority, reached_by_majority
 from trizone.replication.timing import Timing
 
 
-def test_majority_against_its_definition() -> None:
-    """The greatest value that more than half have reached, for every assignment of four values to up to five voters."""
+def test_reached_by_majority_is_the_greatest_value_that_more_than_half_have_reached() -> None:
+    """Try every assignment of four values to up to five voters."""
     for size in range(1, 6):
         membership = Membership(tuple(range(1, size + 1)))
         for values in product(range(4), repeat=size):
@@ -31,21 +31,19 @@ def test_majority_counts_voters_only(replicas: set[int], expected: bool) -> None
 
 
 @pytest.mark.parametrize("membership", [Membership((1,)), Membership((5, 2**63, 7), version=2**40)])
-def test_membership_round_trip(membership: Membership) -> None:
-    """Bytes and back."""
+def test_membership_survives_encoding(membership: Membership) -> None:
     assert Membership.decode(membership.encode()) == membership
 
 
 @pytest.mark.parametrize("data", [b"", b"\x03" + Membership((1, 2)).encode()[1:], Membership((1, 2)).encode() + b"x"])
-def test_membership_refuses_other_bytes(data: bytes) -> None:
-    """Nothing is guessed."""
+def test_membership_refuses_malformed_bytes(data: bytes) -> None:
     with pytest.raises(ValueError, match="membership"):
         Membership.decode(data)
 
 
 @pytest.mark.parametrize("voters", [(1, 1), (0, 1)])
-def test_membership_needs_distinct_voters(voters: tuple[int, ...]) -> None:
-    """Zero stands for nobody."""
+def test_membership_needs_distinct_nonzero_voters(voters: tuple[int, ...]) -> None:
+    """The id 0 is reserved for "no replica"."""
     with pytest.raises(ValueError, match="voters"):
         Membership(voters)
 
@@ -60,63 +58,66 @@ def test_drift_margin_covers_the_worst_clocks() -> None:
 
 
 @pytest.mark.parametrize("bad", [{"lease": 0.1}, {"election_min": 0.5}, {"election_max": 0.6}, {"drift": 1.0}])
-def test_timing_refuses_nonsense(bad: dict[str, float]) -> None:
+def test_timing_refuses_inconsistent_values(bad: dict[str, float]) -> None:
     """Safety rests on lease < election timeout."""
     with pytest.raises(ValueError, match=r"must hold|fraction"):
         Timing(**bad)
 
 
 def entries(*epochs: int, first: int = 1) -> list[Entry]:
-    """Entries of these epochs."""
+    """Return one entry for each given epoch, at consecutive positions from `first`."""
     return [Entry(epoch, first + index, b"%d" % epoch) for index, epoch in enumerate(epochs)]
 
 
-def test_log_against_a_list() -> None:
-    """Appending, cutting and forgetting, as a plain list of entries would."""
+def test_log_matches_a_plain_list_after_random_appends_cuts_and_evictions() -> None:
+    """`model` is the plain list, and `first_in_memory` is the first position that should still be in memory."""
     random = Random(5)
-    log, twin, epoch, remembered = Log(LogSummary()), list[Entry](), 1, 1
+    log = Log(LogSummary())
+    model: list[Entry] = []
+    epoch = 1
+    first_in_memory = 1
     for _ in range(3000):
         if random.random() < 0.2:
             epoch += 1
-        if twin and random.random() < 0.2:
-            position = random.randint(max(1, len(twin) - 5), len(twin))
+        if model and random.random() < 0.2:
+            position = random.randint(max(1, len(model) - 5), len(model))
             log.cut(position)
-            del twin[position - 1 :]
-            remembered = min(remembered, position)
+            del model[position - 1 :]
+            first_in_memory = min(first_in_memory, position)
             epoch += 1
         elif random.random() < 0.2:
-            upto = random.randint(0, len(twin))
+            upto = random.randint(0, len(model))
             log.forget(upto)
-            remembered = max(remembered, upto + 1)
+            first_in_memory = max(first_in_memory, upto + 1)
         else:
-            more = entries(*[epoch] * random.randint(1, 4), first=len(twin) + 1)
+            more = entries(*[epoch] * random.randint(1, 4), first=len(model) + 1)
             log.append(more)
-            twin += more
-        kept = twin[remembered - 1 :]
-        assert (log.last_position, log.last_epoch) == (len(twin), twin[-1].epoch if twin else 0)
-        assert log.memory_first == remembered
-        assert log.between(remembered, len(twin)) == tuple(kept)
+            model += more
+        kept = model[first_in_memory - 1 :]
+        assert (log.last_position, log.last_epoch) == (len(model), model[-1].epoch if model else 0)
+        assert log.memory_first == first_in_memory
+        assert log.between(first_in_memory, len(model)) == tuple(kept)
         assert log.memory_bytes == sum(len(entry.payload) + ENTRY_OVERHEAD for entry in kept)
-        for position in {1, len(twin) // 2, len(twin)} - {0}:
-            if position <= len(twin):
-                assert log.epoch_at(position) == twin[position - 1].epoch
+        for position in {1, len(model) // 2, len(model)} - {0}:
+            if position <= len(model):
+                assert log.epoch_at(position) == model[position - 1].epoch
         bound = random.randint(0, epoch)
-        last = random.randint(0, len(twin))
-        assert log.last_not_above(last, bound) == max([e.position for e in twin[:last] if e.epoch <= bound], default=0)
+        last = random.randint(0, len(model))
+        within_bound = [entry.position for entry in model[:last] if entry.epoch <= bound]
+        assert log.last_not_above(last, bound) == max(within_bound, default=0)
     assert log.epoch_at(0) == 0
-    assert log.epoch_at(len(twin) + 1) is None
+    assert log.epoch_at(len(model) + 1) is None
 
 
-def test_take_fits_and_never_starves() -> None:
-    """As many as fit, and one in any case."""
+def test_take_returns_the_entries_that_fit_and_at_least_one() -> None:
     log = Log(LogSummary())
     log.append(entries(1, 1, 1))
     one = 1 + ENTRY_OVERHEAD
     assert [len(log.take(1, size)) for size in (0, one, 2 * one - 1, 2 * one, 99 * one)] == [1, 1, 1, 2, 3]
 
 
-def test_shrink_spares_what_is_not_applied() -> None:
-    """The bound is kept by dropping old entries, up to the one named."""
+def test_shrink_evicts_the_oldest_entries_but_only_applied_ones() -> None:
+    """`upto` is the last position that may be evicted."""
     log = Log(LogSummary())
     log.append(entries(1, 1, 1, 1))
     log.shrink(2 * (1 + ENTRY_OVERHEAD), upto=4)
@@ -132,8 +133,7 @@ def test_trimmed_log_knows_the_epoch_before_it() -> None:
 
 
 @pytest.mark.parametrize("bad", [entries(2, first=3), entries(1, first=2)])
-def test_log_asserts_its_order(bad: list[Entry]) -> None:
-    """No gap, and no falling epoch."""
+def test_log_refuses_a_gap_or_a_falling_epoch(bad: list[Entry]) -> None:
     log = Log(LogSummary())
     log.append(entries(2))
     with pytest.raises(AssertionError):
@@ -172,7 +172,7 @@ def test_progress_installs_after_the_lowest_probe_is_refused() -> None:
 
 
 def test_progress_probes_one_at_a_time() -> None:
-    """Until the peer answers, nothing more is sent; a broken lane lets it ask again."""
+    """Nothing more is sent until the peer answers, or until probing restarts after a broken connection."""
     progress = Progress(next=5)
     assert not progress.is_paused()
     progress.record_sent(9)

@@ -1,4 +1,8 @@
-"""What transcripts do not show: single voters, entries read back from the log, memory, misuse."""
+"""Tests one `Replica` in the cases that `test_transcripts.py` cannot show: disk reads, memory, leases and misuse.
+
+A replica does no I/O: each call returns effects, which the fake `Member` around it queues in `perform`. The tests play
+the other replicas. Every message begins with its sender, its receiver and its epoch (Raft's term).
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,7 @@ from trizone.replication.replica import Replica
 
 
 class FakeContact:
-    """Answers as the test says, and remembers what it was told."""
+    """A replica's view of its node's heartbeats, with times that the test sets. `told` records changes of leader."""
 
     def __init__(self) -> None:
         self.answered = NEVER
@@ -26,21 +30,21 @@ class FakeContact:
         self.told: list[tuple[int, int, bool]] = []
 
     def answered_at(self) -> float:
-        """As set."""
+        """Return when this node last answered a leader's heartbeat."""
         return self.answered
 
     def confirmed_at(self, peer: int, epoch: int) -> float:
-        """As set."""
+        """Return when the last heartbeat that the peer confirmed was sent."""
         assert epoch > 0
         return self.confirmed.get(peer, NEVER)
 
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
-        """Remembers."""
+        """Record a change of epoch or leader."""
         assert now >= 0
         self.told.append((epoch, leader, leads))
 
     def members_changed(self, membership: Membership, epoch: int) -> None:
-        """Nothing to do."""
+        """Ignore the change."""
 
 
 def test_a_single_voter_leads_at_once() -> None:
@@ -79,8 +83,7 @@ def test_a_peer_far_behind_is_fed_from_the_log() -> None:
 @pytest.mark.parametrize(
     "read", [(), entries(6, 7), entries(5, 7, epoch=9)], ids=["nothing", "another place", "another epoch"]
 )
-def test_a_read_that_does_not_fit_is_dropped(read: tuple[Entry, ...]) -> None:
-    """Nothing is sent, and the peer can be served anew."""
+def test_a_log_read_with_the_wrong_entries_is_dropped_and_retried(read: tuple[Entry, ...]) -> None:
     it = leading(Disk(HardState(1, 2), list(entries(1, 9)), applied=9))
     it.perform(it.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
     it.replica.sending.append_for(3, 500)
@@ -88,16 +91,15 @@ def test_a_read_that_does_not_fit_is_dropped(read: tuple[Entry, ...]) -> None:
     assert it.replica.sending.append_for(3, 500) == Fetch(3, 5, 500)
 
 
-def test_a_leader_tells_what_its_peers_have_and_nothing_of_itself() -> None:
-    """Whoever trims the log asks for every member of the partition."""
+def test_match_of_is_known_only_to_a_leader_and_only_for_its_peers() -> None:
+    """Log trimming calls it for every member of the partition, including the leader."""
     it = leading()
     assert [it.replica.match_of(replica) for replica in (1, 2, 3)] == [None, it.replica.last_position, 0]
     it.perform(it.replica.elections.step_down(1.0))
     assert it.replica.match_of(2) is None
 
 
-def test_a_read_that_nobody_waits_for_is_dropped() -> None:
-    """The lane broke, or leadership ended, before the read came back."""
+def test_a_log_read_is_dropped_if_the_connection_or_the_leadership_ended_meanwhile() -> None:
     it = leading(Disk(HardState(1, 2), list(entries(1, 9)), applied=9))
     it.perform(it.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
     it.replica.sending.append_for(3, 500)
@@ -107,8 +109,8 @@ def test_a_read_that_nobody_waits_for_is_dropped() -> None:
     assert it.replica.sending.fetched(3, entries(5, 7)) is None
 
 
-def test_a_peer_that_needs_trimmed_entries_is_asked_whether_it_takes_the_lowest() -> None:
-    """The log begins later: a snapshot has to bring the peer that far. Meanwhile it gets nothing, until asked again."""
+def test_a_peer_that_needs_trimmed_entries_is_probed_at_the_start_of_the_log() -> None:
+    """If it refuses, it needs a snapshot, and is sent nothing until the next probe."""
     replica = Replica(
         replica=1,
         membership=THREE,
@@ -142,7 +144,7 @@ def test_a_peer_that_needs_trimmed_entries_is_asked_whether_it_takes_the_lowest(
 
 
 def test_a_restarted_follower_reads_what_it_has_to_apply() -> None:
-    """One stretch at a time, as far as the shell likes, then from memory."""
+    """It loads older entries from disk, in batches whose size the caller chooses, and takes newer ones from memory."""
     it = member(Disk(HardState(1, 2), list(entries(1, 6)), applied=2))
     it.perform(it.replica.step(Append(2, 1, 1, 6, 1, entries(7, 8), 8), 0.0))
     assert it.loading == (3, 6)
@@ -158,8 +160,7 @@ def test_a_restarted_follower_reads_what_it_has_to_apply() -> None:
     assert [entry.position for entry in it.apply()] == [6, 7, 8]
 
 
-def test_the_end_of_the_log_may_come_with_it() -> None:
-    """What recovery has in memory is applied from there."""
+def test_entries_passed_in_by_recovery_are_applied_without_a_disk_read() -> None:
     it = Replica(
         replica=1,
         membership=THREE,
@@ -176,7 +177,7 @@ def test_the_end_of_the_log_may_come_with_it() -> None:
 
 
 def test_memory_is_bounded_for_a_dead_peer() -> None:
-    """What the others have and is applied may go, although the dead one lacks it; the rest waits for nobody."""
+    """Applied entries are evicted although replica 3 lacks them. The ten that fit stay in memory."""
     size = 100 + ENTRY_OVERHEAD
     it = leading(memory_bytes=10 * size)
     for _ in range(40):
@@ -207,8 +208,8 @@ def test_lease_counts_the_leader_itself() -> None:
     assert it.replica.may_read(1.0 + TIMING.lease)
 
 
-def test_steps_down_when_no_majority_answers() -> None:
-    """An election timeout after the last confirmed beat, and not before one has passed since it was elected."""
+def test_a_leader_steps_down_when_no_majority_answers() -> None:
+    """It waits for one election timeout after the last confirmed heartbeat."""
     contact = FakeContact()
     it = leading(contact=contact)
     contact.confirmed[3] = 2.0
@@ -218,8 +219,8 @@ def test_steps_down_when_no_majority_answers() -> None:
     assert contact.told[-1] == (1, 0, False)
 
 
-def test_a_vote_tells_what_is_left_of_the_lease() -> None:
-    """Of the lease last answered; or a whole one since a restart."""
+def test_a_vote_reports_the_time_left_on_the_old_lease() -> None:
+    """The lease counts from the last heartbeat that the voter answered, or from its restart."""
     contact = FakeContact()
     contact.answered = 4.8
     it = member(contact=contact)
@@ -236,8 +237,8 @@ def test_a_vote_tells_what_is_left_of_the_lease() -> None:
     assert reply.lease_left == pytest.approx(0.5)
 
 
-def test_the_longest_lease_is_waited_for() -> None:
-    """The candidate's own promise counts as well as the votes'."""
+def test_a_new_leader_waits_for_the_longest_old_lease() -> None:
+    """The lease that the candidate itself granted counts, as well as those that the votes report."""
     contact = FakeContact()
     it = member(contact=contact)
     it.perform(it.replica.elections.start_election(5.0))
@@ -248,8 +249,8 @@ def test_the_longest_lease_is_waited_for() -> None:
     assert it.replica.deadline() == pytest.approx(4.9 + TIMING.lease + TIMING.drift_margin)
 
 
-def test_an_order_holds_for_one_epoch() -> None:
-    """A candidate that fails after an order asks around, and waits for leases, like any other."""
+def test_a_hand_over_skips_the_pre_vote_for_one_epoch_only() -> None:
+    """If the election that `HandOver` ordered fails, the retry is an ordinary one."""
     it = member()
     it.perform(it.replica.step(Append(2, 1, 3, 0, 0, (), 0), 0.0))
     assert it.replica.step(HandOver(2, 1, 2), 0.0) is NOTHING, "an order of another epoch"
@@ -262,8 +263,8 @@ def test_an_order_holds_for_one_epoch() -> None:
     assert [(r.epoch, r.ordered, r.pre) for r in retry if isinstance(r, VoteRequest)] == [(5, False, True)] * 2
 
 
-def test_a_leader_that_waits_gives_no_order() -> None:
-    """Its target would skip leases that it has not outwaited itself."""
+def test_a_leader_delays_a_hand_over_until_old_leases_have_expired() -> None:
+    """Its successor would not wait for those leases."""
     it = member()
     it.perform(it.replica.elections.start_election(0.0))
     it.perform(it.replica.step(VoteReply(2, 1, 1, True, pre=True), 0.0))
@@ -285,9 +286,9 @@ def test_a_message_for_another_replica_is_ignored() -> None:
 
 
 def test_a_removed_replica_disturbs_no_leader() -> None:
-    """It stands without knowing better: neither the leader nor who hears it listens, unless the leader itself says so.
+    """A leader and its followers ignore the vote request of a non-member, unless a hand-over ordered it.
 
-    Without a leader it is listened to: it may be a voter of a membership that is not known here yet.
+    A replica without a leader answers, because the sender may be a voter in a membership that it does not know yet.
     """
     it = leading()
     epoch = it.replica.epoch
@@ -319,15 +320,18 @@ MISUSES: list[tuple[Callable[[], Member], Callable[[Replica], object]]] = [
 
 
 @pytest.mark.parametrize(("make", "misuse"), MISUSES)
-def test_misuse_is_asserted(make: Callable[[], Member], misuse: Callable[[Replica], object]) -> None:
-    """What only a broken shell, or a broken peer, does stops the node."""
+def test_misuse_raises_an_assertion_error(make: Callable[[], Member], misuse: Callable[[Replica], object]) -> None:
+    """These calls can only come from a bug in the caller or in a peer, so they must stop the node."""
     it = make()
     with pytest.raises(AssertionError):
         misuse(it.replica)
 
 
 def test_a_follower_that_hears_its_leader_again_cancels_its_election() -> None:
-    """An Append was late, and the leader is gone: beats told of the silence before it, and tell of each only once."""
+    """The follower must also notify its contact again.
+
+    The Append may be a late one from a dead leader, and heartbeats report each silence only once.
+    """
     contact = FakeContact()
     one = member(contact=contact)
     one.perform(one.replica.step(Append(2, 1, 1, 0, 0, entries(1, 1), 0), 0.0))

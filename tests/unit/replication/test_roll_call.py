@@ -1,4 +1,9 @@
-"""The stamps that prove a loss of flushes, and the doubtful votes that cover what no stamp proves."""
+"""Tests the two defences against a voter that has lost flushed data, such as after its disk was restored.
+
+In the *roll call*, messages carry their sender's count of flushes. A peer (the witness) remembers the count, so a lower
+one proves a loss. To cover losses that no peer can prove, a restarted replica marks its votes as *doubtful* for a
+while. Such votes count only in a unanimous election.
+"""
 
 from random import Random
 
@@ -15,12 +20,13 @@ from trizone.replication.timing import Timing
 OWN, WITNESS = 1, 2
 
 
-def started(incarnation, flushes, chance=0):
-    return RollCall(incarnation << RUN_BITS | chance, flushes, {}, lambda _: None)
+def started(incarnation, flushes, random_bits=0):
+    """Return the roll call of a process that has just started. `random_bits` is the random part of its run's id."""
+    return RollCall(incarnation << RUN_BITS | random_bits, flushes, {}, lambda _: None)
 
 
 def exchange(own, witness):
-    """Returns whether the witness has accepted the message."""
+    """Send a message to the witness and one back. Return whether the witness accepted the first."""
     is_accepted = witness.hear(OWN, own.stamp(WITNESS))
     own.hear(WITNESS, witness.stamp(OWN))
     return is_accepted
@@ -30,16 +36,18 @@ def exchange(own, witness):
     ("incarnation", "at_start", "now", "is_lost"),
     [(6, 10, 10, False), (6, 12, 12, False), (6, 9, 9, True), (6, 9, 99, True), (5, 9, 99, True), (4, 10, 10, True)],
 )
-def test_a_start_is_compared_with_what_was_heard_before(incarnation, at_start, now, is_lost):
-    witness, own = started(1, 0), started(incarnation, at_start, chance=1)
+def test_a_restart_with_fewer_flushes_or_an_older_incarnation_proves_a_loss(incarnation, at_start, now, is_lost):
+    witness = started(1, 0)
+    own = started(incarnation, at_start, random_bits=1)
     exchange(started(5, 10), witness)
     own.flushes = now
     assert exchange(own, witness) is not is_lost
     assert own.admits([WITNESS]) is not is_lost
 
 
-def test_a_process_that_resumes_with_its_older_memory_learns_of_it():
-    witness, own = started(1, 0), started(1, 0)
+def test_a_running_process_detects_that_its_flush_count_went_back():
+    witness = started(1, 0)
+    own = started(1, 0)
     own.flushes = 7
     exchange(own, witness)
     own.flushes = 6
@@ -48,14 +56,16 @@ def test_a_process_that_resumes_with_its_older_memory_learns_of_it():
 
 
 def test_a_late_acknowledgement_of_a_forgotten_flush_does_not_count():
-    witness, before = started(1, 0), started(1, 3)
+    witness = started(1, 0)
+    before = started(1, 3)
     before.flushes = 8
     exchange(started(2, 5), witness)
     assert not witness.hear(OWN, before.stamp())
 
 
 def test_only_an_answer_to_this_run_from_every_voter_ends_the_wait():
-    witness, own = started(1, 0), started(2, 0)
+    witness = started(1, 0)
+    own = started(2, 0)
     own.is_waiting = True
     own.hear(WITNESS, witness.stamp(OWN))
     assert not own.admits([WITNESS])
@@ -65,7 +75,9 @@ def test_only_an_answer_to_this_run_from_every_voter_ends_the_wait():
 
 @pytest.mark.parametrize("seed", range(20))
 def test_restarts_and_late_messages_never_prove_a_loss(seed):
-    random, calls, sent = Random(seed), [started(1, 0), started(1, 0)], []
+    random = Random(seed)
+    calls = [started(1, 0), started(1, 0)]
+    sent = []
     for step in range(2, 300):
         own = random.randrange(2)
         calls[own].flushes += random.randrange(2)
@@ -78,7 +90,7 @@ def test_restarts_and_late_messages_never_prove_a_loss(seed):
 
 
 def restarted(doubt_seconds=4.0):
-    """Replica 1 of three, with two applied entries of epoch 1."""
+    """Return replica 1 of three after a restart, with two applied entries of epoch 1."""
     return Replica(
         replica=1,
         membership=Membership((1, 2, 3)),
@@ -93,13 +105,15 @@ def restarted(doubt_seconds=4.0):
 
 
 def votes_doubtfully(replica, now):
+    """Request the replica's vote, and return whether it is marked as doubtful."""
     (reply,) = replica.step(VoteRequest(3, 1, replica.epoch + 1, 99, 99), now).send_after_flush
     return reply.doubtful
 
 
 @pytest.mark.parametrize("own_doubt", [True, False])
 def test_a_doubtful_vote_counts_only_if_all_agree(own_doubt):
-    replica, roles = restarted(4.0 * own_doubt), []
+    replica = restarted(doubt_seconds=4.0 if own_doubt else 0.0)
+    roles = []
     replica.elections.start_election(1.0)
     for pre in (True, False):
         for voter in (2, 3):
@@ -116,13 +130,13 @@ def test_a_hand_over_needs_only_a_majority():
     assert replica.role == "leader"
 
 
-def test_the_doubt_lasts_from_the_first_vote_on():
+def test_the_period_of_doubt_starts_at_the_first_vote():
     replica = restarted()
     assert [votes_doubtfully(replica, now) for now in (100.0, 103.9, 104.0)] == [True, True, False]
 
 
 @pytest.mark.parametrize(("commit", "stays"), [(2, True), (3, False), (4, True)])
-def test_the_doubt_ends_with_all_that_the_leader_has_committed_in_its_epoch(commit, stays):
+def test_doubt_ends_once_the_replica_has_caught_up_with_a_commit_of_the_leaders_epoch(commit, stays):
     replica = restarted()
     replica.step(Append(2, 1, 2, 2, 1, (Entry(2, 3, b""),), commit), 1.0)
     assert votes_doubtfully(replica, 1.0) is stays

@@ -1,26 +1,33 @@
-"""Stories of three replicas, told as transcripts: a command, a line of dashes, what it brought about.
+"""Replays the transcripts in tests/data/replication on three replicas, and compares the output with the recorded one.
 
-Each file of tests/data/replication is one story. `--` begins a comment that belongs to the story. Run with REWRITE=1 to
-write what happens now into the files; the difference is then what a reviewer reads. Commands:
+A transcript consists of blocks: commands, a line of dashes, and their output. `--` begins a comment. Run with REWRITE=1
+to record the current output, then review the diff. A *lane* is a leader's connection to one follower, and carries one
+Append at a time. In these commands, N, M, A and B are replicas:
 
-    stand N                   the election timer of replica N goes off
-    deliver [A>B] [KIND]      messages arrive, on that link or of that kind only, until none is left
-    drop [A>B] [KIND]         such messages are lost, the link's lane breaks
-    flush [N]                 what N handed over is on its disk, and what waited for that leaves
-    apply [N]                 what N was handed out is applied
-    settle                    all of these, for all, until nothing happens any more (and says nothing of it)
-    lanes [A>B] [one]         free lanes take what the core has for them, or one entry of it
-    propose N TEXT...         the leader appends commands
-    time SECONDS              the clock goes on; deadlines that pass are kept
-    beat A>B...               a beat of A arrives at B and is answered
-    crash N, restart N        without its flush; the state stays (but for lose_state N)
-    trim N FIRST              a snapshot is made of what N has applied, and its log before FIRST goes
-    install N FROM, installed N   FROM's snapshot is durable at N; its state is in place
-    ask N                     the leader asks those that needed a snapshot whether they have it
-    hand_over N TO, step_down N, quorum N (has a majority answered of late?)
-    join N [log]              a new replica, which was told nothing; with `log` it keeps only the log
-    change N learner M [log], change N remove M, change N promote M...   the leader takes a step of membership
-    show                      all replicas
+    stand N                   fire N's election timer
+    deliver [A>B] [KIND]      deliver messages (only of that link or kind) until none is left
+    drop [A>B] [KIND]         lose such messages, which breaks their lane
+    flush [N]                 make N's records durable, and send the messages that waited for that
+    apply [N]                 apply N's committed entries
+    lanes [A>B] [one]         send the next Append on each free lane; with `one`, of a single entry
+    settle                    repeat lanes, flush, apply and deliver until nothing happens, without output
+    propose N TEXT...         append commands on the leader
+    time SECONDS              advance the clock, and fire the timers that are due
+    beat A>B...               deliver a heartbeat from A to B, and its reply
+    crash N, restart N        lose N's unflushed records, but keep its applied state
+    lose_state N              erase N's applied state
+    trim N FIRST              snapshot N's applied state, and delete its log before FIRST
+    install N FROM            make FROM's snapshot durable on N
+    installed N               replace N's state with that snapshot
+    ask N                     make the leader probe the followers that needed a snapshot
+    hand_over N TO            transfer the leadership
+    step_down N               make the leader resign
+    quorum N                  make the leader check that a majority has answered recently
+    join N [log]              start an empty replica; with `log`, it keeps only the log
+    change N learner M [log]  make the leader add a learner
+    change N remove M         make the leader remove a learner
+    change N promote M...     make the leader change the voters to M...
+    show                      print the state of all replicas
 """
 
 from __future__ import annotations
@@ -56,15 +63,15 @@ from trizone.replication.messages import (
 from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 
-STORIES = sorted((Path(__file__).parents[2] / "data" / "replication").glob("*.txt"))
+TRANSCRIPTS = sorted((Path(__file__).parents[2] / "data" / "replication").glob("*.txt"))
 TIMING = Timing()
-NUMBERS = (1, 2, 3)
-EVERYBODY = (1, 2, 3, 4, 5)
+INITIAL_VOTERS = (1, 2, 3)
+ALL_REPLICAS = (1, 2, 3, 4, 5)
 PARTITION = 7
 
 
-def told(message: Message) -> str:
-    """A message in one line."""
+def format_message(message: Message) -> str:
+    """Format a message as one line."""
     head = f"{message.sender} > {message.to} {type(message).__name__} epoch={message.epoch}"
     match message:
         case VoteRequest():
@@ -76,7 +83,8 @@ def told(message: Message) -> str:
         case Append():
             previous = f"{message.previous_position}@{message.previous_epoch}"
             lowest = " lowest" * message.lowest
-            return f"{head}{lowest} after={previous} entries=[{entries_told(message.entries)}] commit={message.commit}"
+            entries = format_entries(message.entries)
+            return f"{head}{lowest} after={previous} entries=[{entries}] commit={message.commit}"
         case AppendReply(accepted=True):
             return f"{head} match={message.match}"
         case AppendReply():
@@ -85,46 +93,52 @@ def told(message: Message) -> str:
             return head
 
 
-def entries_told(entries: tuple[Entry, ...] | list[Entry]) -> str:
-    """Entries as position@epoch:text."""
-    return " ".join(f"{entry.position}@{entry.epoch}:{content_told(entry)}" for entry in entries)
+def format_entries(entries: tuple[Entry, ...] | list[Entry]) -> str:
+    """Format entries as position@epoch:content."""
+    return " ".join(f"{entry.position}@{entry.epoch}:{format_payload(entry)}" for entry in entries)
 
 
-def content_told(entry: Entry) -> str:
-    """What an entry says; of a membership the voters, the old ones while it is joint, and the learners."""
+def format_payload(entry: Entry) -> str:
+    """Format an entry's payload. The empty entry that opens an epoch is shown as "*"."""
     if entry.kind == FIRST_OF_EPOCH:
         return "*"
-    return membership_told(Membership.decode(entry.payload)) if entry.kind == MEMBERSHIP else entry.payload.decode()
+    return format_membership(Membership.decode(entry.payload)) if entry.kind == MEMBERSHIP else entry.payload.decode()
 
 
-def membership_told(membership: Membership) -> str:
-    """Such as {1,2,4 and 1,2,3 +5}."""
+def format_membership(membership: Membership) -> str:
+    """Format the voters, any old voters and the learners, as in {1,2,4 and 1,2,3 +5}."""
     sets = [",".join(map(str, voters)) for voters in membership.sets()]
     return "{" + " ".join([" and ".join(sets), *(f"+{learner}" for learner in membership.learners)]) + "}"
 
 
 class Stage:
-    """Three replicas, one clock, and messages that wait for the story to deliver them."""
+    """Runs a transcript's commands on replicas that share one clock. The method `do_X` implements the command X.
+
+    `lines` is the current command's output, `network` holds undelivered messages, and `busy` holds the lanes that
+    await a reply. `leads` and `follows` hold the heartbeat state, by replica and then by peer.
+    """
 
     def __init__(self) -> None:
         self.now = 0.0
         self.lines: list[str] = []
         self.network: list[Message] = []
         self.busy: set[tuple[int, int]] = set()
-        self.disks = {number: Disk() for number in EVERYBODY}
+        self.disks = {number: Disk() for number in ALL_REPLICAS}
         self.log_only: set[int] = set()
         self.members: dict[int, MemberShell] = {}
-        for number in NUMBERS:
+        self.leads: dict[int, dict[int, LeaderBeats]] = {}
+        self.follows: dict[int, dict[int, FollowerBeats]] = {}
+        for number in INITIAL_VOTERS:
             self.start(number, NEVER)
 
     def start(self, number: int, restarted_at: float) -> None:
-        """A new process."""
-        peers = [peer for peer in EVERYBODY if peer != number]
+        """Start a replica from the contents of its disk."""
+        peers = [peer for peer in ALL_REPLICAS if peer != number]
         leads = {peer: LeaderBeats() for peer in peers}
         follows = {peer: FollowerBeats(TIMING, Random(number)) for peer in peers}
         self.members[number] = MemberShell(
             number,
-            Membership(NUMBERS) if number in NUMBERS else UNKNOWN,
+            Membership(INITIAL_VOTERS) if number in INITIAL_VOTERS else UNKNOWN,
             TIMING,
             disk=self.disks[number],
             seed=number,
@@ -134,24 +148,25 @@ class Stage:
             log_only=number in self.log_only,
             committed=lambda position: self.members[1].log[:position],
         )
-        self.leads = {**getattr(self, "leads", {}), number: leads}
-        self.follows = {**getattr(self, "follows", {}), number: follows}
+        self.leads[number] = leads
+        self.follows[number] = follows
 
     def run(self, command: str) -> str:
-        """What a command brought about."""
+        """Run one command, and return its output."""
         name, *words = command.split()
         self.lines = []
         getattr(self, f"do_{name}")(*words)
         return "\n".join(self.lines)
 
-    def after(self, number: int, change: Callable[[], object]) -> None:
-        """Makes a change and says what became of it."""
+    def observe(self, number: int, change: Callable[[], object]) -> None:
+        """Call `change`, send the replica's new messages, and add these and its changes of state to the output."""
         member = self.members[number]
-        before, commit = self.state(number), member.replica.commit
+        before = self.state(number)
+        commit = member.replica.commit
         change()
         for message in member.sent():
             self.network.append(message)
-            self.lines.append(f"  sends {told(message)}")
+            self.lines.append(f"  sends {format_message(message)}")
         if self.state(number) != before:
             self.lines.append(f"  {number} {self.state(number)}")
         if member.replica.commit > commit:
@@ -161,19 +176,19 @@ class Stage:
             member.install = None
 
     def call(self, number: int, method: Callable[..., Effects], *arguments: object) -> None:
-        """Calls the core and says what became of it."""
+        """Call a method of the replica, queue its effects, and add them to the output."""
         member = self.members[number]
-        self.after(number, lambda: member.perform(method(*arguments)))
+        self.observe(number, lambda: member.perform(method(*arguments)))
 
     def state(self, number: int) -> str:
-        """A replica's part, in words."""
+        """Describe the replica's role and epoch."""
         replica = self.members[number].replica
         serving = " serving" if replica.may_write() else ""
         of = f" of {replica.leader}" if replica.role == "follower" and replica.leader else ""
         return f"{replica.role}{of} epoch={replica.epoch}{serving}"
 
-    def chosen(self, words: tuple[str, ...]) -> Iterator[Message]:
-        """Takes messages from the network: of a link, of a kind."""
+    def take_messages(self, words: tuple[str, ...]) -> Iterator[Message]:
+        """Remove and yield the messages in the network that match the link and the kind in `words`."""
         for message in list(self.network):
             names = {f"{message.sender}>{message.to}", type(message).__name__}
             if set(words) <= names:
@@ -181,7 +196,7 @@ class Stage:
                 yield message
 
     def numbers(self, words: tuple[str, ...]) -> list[int]:
-        """The replicas named, or all that run."""
+        """Return the replicas that `words` name, or else all running ones."""
         return [int(word) for word in words] or sorted(self.members)
 
     # Commands
@@ -190,17 +205,17 @@ class Stage:
         self.call(int(number), self.members[int(number)].replica.elections.start_election, self.now)
 
     def do_deliver(self, *words: str) -> None:
-        while messages := list(self.chosen(words)):
+        while messages := list(self.take_messages(words)):
             for message in messages:
-                self.lines.append(told(message))
+                self.lines.append(format_message(message))
                 if isinstance(message, AppendReply):
                     self.busy.discard((message.to, message.sender))
                 if message.to in self.members:
                     self.call(message.to, self.members[message.to].replica.step, message, self.now)
 
     def do_drop(self, *words: str) -> None:
-        for message in self.chosen(words):
-            self.lines.append(f"lost: {told(message)}")
+        for message in self.take_messages(words):
+            self.lines.append(f"lost: {format_message(message)}")
             lane = (message.to, message.sender) if isinstance(message, AppendReply) else (message.sender, message.to)
             if isinstance(message, Append | AppendReply):
                 self.busy.discard(lane)
@@ -214,11 +229,11 @@ class Stage:
                 if isinstance(record, HardState):
                     self.lines.append(f"{number} saves epoch={record.epoch} vote={record.vote}")
                 elif isinstance(record, Entry):
-                    self.lines.append(f"{number} has on disk {entries_told([record])}")
+                    self.lines.append(f"{number} has on disk {format_entries([record])}")
                 elif isinstance(record, Installed):
                     anew = ", where its log begins anew" * record.covered.restarts
                     self.lines.append(f"{number} has on disk a snapshot of {record.covered.position}{anew}")
-            self.after(number, member.flush)
+            self.observe(number, member.flush)
 
     def do_apply(self, *words: str) -> None:
         for number in self.numbers(words):
@@ -227,24 +242,25 @@ class Stage:
                 if member.loading:
                     self.lines.append(f"{number} loads {member.loading[0]}..{member.loading[1]}")
                     member.load(1000)
-                self.lines.append(f"{number} applies {entries_told(member.to_apply)}")
-                self.after(number, member.apply)
+                self.lines.append(f"{number} applies {format_entries(member.to_apply)}")
+                self.observe(number, member.apply)
 
     def do_trim(self, number: str, first: str) -> None:
         self.members[int(number)].trim(int(first))
 
     def do_install(self, number: str, source: str) -> None:
-        member, disk = self.members[int(number)], self.disks[int(source)]
+        member = self.members[int(number)]
+        disk = self.disks[int(source)]
         wanted = member.replica.wanted_snapshot
         if wanted is None:
             self.lines.append(f"{number} needs no snapshot any more")
             return
         member.install = Install(int(source), wanted)
         membership = self.members[int(source)].replica.membership_at(disk.snapshot)
-        self.after(int(number), lambda: member.begin_install(disk.entries[: disk.snapshot], membership))
+        self.observe(int(number), lambda: member.begin_install(disk.entries[: disk.snapshot], membership))
 
     def do_installed(self, number: str) -> None:
-        self.after(int(number), self.members[int(number)].finish_install)
+        self.observe(int(number), self.members[int(number)].finish_install)
 
     def do_lose_state(self, number: str) -> None:
         self.disks[int(number)].applied = 0
@@ -261,7 +277,7 @@ class Stage:
             if append is not None:
                 self.busy.add((sender, to))
                 self.network.append(append)
-                self.lines.append(f"  sends {told(append)}")
+                self.lines.append(f"  sends {format_message(append)}")
 
     def do_settle(self) -> None:
         for _ in range(50):
@@ -286,7 +302,9 @@ class Stage:
     def do_beat(self, *links: str) -> None:
         for link in links:
             sender, to = map(int, link.split(">"))
-            beats, leader, follower = self.leads[sender][to], self.members[sender].replica, self.members[to].replica
+            beats = self.leads[sender][to]
+            leader = self.members[sender].replica
+            follower = self.members[to].replica
             follows = partial(_follows, follower)
             answer = self.follows[to][sender].receive(beats.beat(self.now), self.now, follows)
             for _, epoch, position in answer.commits:
@@ -337,11 +355,11 @@ class Stage:
         for number, member in sorted(self.members.items()):
             replica = member.replica
             read = " may read" if replica.may_read(self.now) else ""
-            known = replica.membership not in (Membership(NUMBERS), UNKNOWN)
-            members = f" {membership_told(replica.membership)}" if known else ""
+            known = replica.membership not in (Membership(INITIAL_VOTERS), UNKNOWN)
+            members = f" {format_membership(replica.membership)}" if known else ""
             self.lines.append(
                 f"{number} {self.state(number)}{read}{members} commit={replica.commit} applied={replica.applied} "
-                f"durable={replica.durable} log=[{entries_told(member.log[member.disk.first - 1 :])}]"
+                f"durable={replica.durable} log=[{format_entries(member.log[member.disk.first - 1 :])}]"
             )
 
 
@@ -349,10 +367,11 @@ def _follows(replica: Replica, partition: int, epoch: int) -> bool:
     return partition == PARTITION and replica.follows(epoch)
 
 
-def performed(story: str) -> str:
-    """The story with what happens now under each command."""
-    stage, out = Stage(), []
-    for block in story.strip().split("\n\n"):
+def replay(transcript: str) -> str:
+    """Run a transcript's commands, and return it with their actual output."""
+    stage = Stage()
+    out = []
+    for block in transcript.strip().split("\n\n"):
         before, _, _ = block.partition("\n----")
         lines = before.split("\n")
         happened = [stage.run(line) for line in lines if line and not line.startswith("--")]
@@ -363,17 +382,16 @@ def performed(story: str) -> str:
     return "\n\n".join(out) + "\n"
 
 
-@pytest.mark.parametrize("path", STORIES, ids=lambda path: path.stem)
-def test_story(path: Path) -> None:
-    """What happens is what the file says."""
-    story = path.read_text()
-    now = performed(story)
+@pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
+def test_replicas_behave_as_the_transcript_records(path: Path) -> None:
+    expected = path.read_text()
+    actual = replay(expected)
     if os.environ.get("REWRITE"):
-        path.write_text(now)
-        story = now
-    assert now == story
+        path.write_text(actual)
+        expected = actual
+    assert actual == expected
 
 
-def test_there_are_stories() -> None:
-    """An empty directory proves nothing."""
-    assert len(STORIES) >= 8
+def test_the_transcripts_are_found() -> None:
+    """With a wrong path, the test above would have no cases and could not fail."""
+    assert len(TRANSCRIPTS) >= 8
