@@ -1,4 +1,7 @@
-"""The API's requests for planned reads and writes. Users' names and values appear only as placeholders."""
+"""Builds the DynamoDB requests that run a design's access patterns on a cluster.
+
+Expressions refer to the user's names and values only through placeholders.
+"""
 
 from __future__ import annotations
 
@@ -13,33 +16,41 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item
 
 _FORMS: Final = {"between": "{} BETWEEN {} AND {}", "begins_with": "begins_with({}, {})"}
+"""The syntax of the operators that are not written as `name operator value`."""
 
 
 def _condition(placeholders: Placeholders, comparisons: Comparisons) -> str:
-    return " AND ".join(
-        placeholders.fill(_FORMS.get(each.operator, f"{{}} {each.operator} {{}}"), name, *each.values)
-        for name, each in comparisons.items()
-    )
+    """Return the expression that requires all the comparisons."""
+    terms = []
+    for name, comparison in comparisons.items():
+        form = _FORMS.get(comparison.operator, "{} " + comparison.operator + " {}")
+        terms.append(placeholders.fill(form, name, *comparison.values))
+    return " AND ".join(terms)
 
 
 def page_request(plan: AccessPlan, key_condition: Comparisons, start: Item | None) -> dict[str, Any]:
-    """Of Query or Scan."""
+    """Return the Query or Scan request for the page after the key `start`. Empty members are left out."""
     placeholders = Placeholders("#", ":")
-    return placeholders.request(
+    fetches_through_local_index = plan.fetches and not plan.is_global
+    request = placeholders.request(
         TableName=plan.table.name,
         IndexName=plan.target,
         KeyConditionExpression=_condition(placeholders, key_condition),
         FilterExpression=_condition(placeholders, plan.filter),
-        Select=plan.fetches and not plan.is_global and "ALL_ATTRIBUTES",
+        Select="ALL_ATTRIBUTES" if fetches_through_local_index else None,
         ConsistentRead=plan.pattern.consistent,
         Limit=plan.limit,
         ExclusiveStartKey=start,
-    ) | ({"ScanIndexForward": False} if key_condition and plan.pattern.descending else {})
+    )
+    if key_condition and plan.pattern.descending:
+        request["ScanIndexForward"] = False
+    return request
 
 
 def get_request(plan: AccessPlan, keys: list[Item]) -> tuple[str, dict[str, Any]]:
-    """The operation and its request."""
-    name, consistent = plan.table.name, plan.pattern.consistent
+    """Return the operation and the request that read the items with these keys."""
+    name = plan.table.name
+    consistent = plan.pattern.consistent
     if plan.operation == "TransactGetItems":
         return plan.operation, {"TransactItems": [{"Get": {"TableName": name, "Key": key}} for key in keys]}
     if plan.operation == "GetItem":
@@ -48,8 +59,9 @@ def get_request(plan: AccessPlan, keys: list[Item]) -> tuple[str, dict[str, Any]
 
 
 def write_request(pattern: AccessPattern, table: Table, change: ItemWrite) -> tuple[str, dict[str, Any]]:
-    """The operation and its request."""
-    placeholders, item = Placeholders("#", ":"), change.subject.item
+    """Return the operation and the request that turn the item `change.before` into `change.after`."""
+    placeholders = Placeholders("#", ":")
+    item = change.subject.item
     members: dict[str, Any] = {"Item": item} if pattern.action == "put" else {"Key": key_of(table, item)}
     if change.before and change.after:
         new = change.after.item

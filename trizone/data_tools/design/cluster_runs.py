@@ -1,4 +1,8 @@
-"""Runs a design's patterns on a cluster, and compares the responses with the prediction."""
+"""Runs a design's patterns on a cluster, and compares the responses with the prediction.
+
+The cluster gets the same sample items that the prediction was computed from, so both must agree on the items read and
+on the capacity units consumed.
+"""
 
 from __future__ import annotations
 
@@ -54,8 +58,9 @@ def _batches(sample: Sample) -> Iterator[dict[str, Any]]:
 
 
 def checked_usage(client: RouterClient, prediction: Prediction) -> DesignUsage:
-    """Return the predicted usage, in which a pattern fails if the cluster disagrees. It must hold the sample."""
-    usage, patterns = prediction.usage, prediction.sample.design.patterns
+    """Return the predicted usage, in which a pattern fails if the cluster disagrees. It must store the sample."""
+    usage = prediction.usage
+    patterns = prediction.sample.design.patterns
     pairs = list(zip(patterns, usage.patterns, strict=True))
     reads_first = sorted(pairs, key=lambda pair: pair[0].action != "read")  # so that they wait for no index
     checked = {pattern.name: _checked(client, prediction, pattern, use) for pattern, use in reads_first}
@@ -63,14 +68,14 @@ def checked_usage(client: RouterClient, prediction: Prediction) -> DesignUsage:
 
 
 def _checked(client: RouterClient, prediction: Prediction, pattern: AccessPattern, use: PatternUse) -> PatternUse:
+    """Run one pattern's examples, and return `use`, marked as failed if the cluster disagrees."""
     if use.failure:
         return use
     sample = prediction.sample
     try:
-        differences = [
-            *(_read_difference(client, sample, each) for each in prediction.reads.get(pattern.name, ())),
-            *(_write_difference(client, sample, pattern, each) for each in prediction.writes.get(pattern.name, ())),
-        ]
+        differences = [_read_difference(client, sample, read) for read in prediction.reads.get(pattern.name, ())]
+        for write in prediction.writes.get(pattern.name, ()):
+            differences.append(_write_difference(client, sample, pattern, write))
     except ApiError as error:
         if error.status >= 500:
             raise
@@ -79,13 +84,17 @@ def _checked(client: RouterClient, prediction: Prediction, pattern: AccessPatter
 
 
 def _read_difference(client: RouterClient, sample: Sample, predicted: PlannedRead) -> str:
-    actual, expected = follow(predicted.plan, ClusterPages(client, sample)), predicted.reading
+    """Run a read, and return how it differs from the prediction, or an empty string."""
+    actual = follow(predicted.plan, ClusterPages(client, sample))
+    expected = predicted.reading
     if (actual.items, actual.scanned) != (expected.items, expected.scanned):
         return f"The cluster read {actual.scanned} items and returned {len(actual.items)}, which were not predicted."
     return _difference(actual.units, expected.units)
 
 
 def _write_difference(client: RouterClient, sample: Sample, pattern: AccessPattern, change: ItemWrite) -> str:
+    """Run a write and restore the sample. Return how its units differ from the prediction, or an empty string."""
+
     def store(item: SampleItem | None) -> None:
         if item is None:
             client.call("DeleteItem", TableName=table.name, Key=key_of(table, change.subject.item))
@@ -107,14 +116,15 @@ def _difference(actual: Units, expected: Units) -> str:
 def consumed(response: dict[str, Any]) -> Units:
     """Return the units in a response for one table, without zeros."""
     capacity = response["ConsumedCapacity"]
-    capacity = capacity[0] if isinstance(capacity, list) else capacity
+    if isinstance(capacity, list):
+        capacity = capacity[0]
     parts = {TABLE: capacity["Table"]} if "Table" in capacity else {}
     parts |= capacity.get("LocalSecondaryIndexes", {}) | capacity.get("GlobalSecondaryIndexes", {})
     return {target: part["CapacityUnits"] for target, part in parts.items() if part["CapacityUnits"]}
 
 
 class ClusterPages:
-    """Sends a plan's requests. The methods raise ApiError."""
+    """The `PageSource` that sends a plan's requests to a cluster. The methods raise ApiError."""
 
     def __init__(self, client: RouterClient, sample: Sample) -> None:
         self._client = client
@@ -134,12 +144,18 @@ class ClusterPages:
             operation, request = api_requests.get_request(plan, keys)
             response = self._client.call(operation, **request, **_CAPACITY)
             found = response.get("Responses", [response])
-            items += found.get(plan.table.name, []) if isinstance(found, dict) else [each.get("Item") for each in found]
+            if isinstance(found, dict):  # BatchGetItem
+                items += found.get(plan.table.name, [])
+            else:
+                items += [each.get("Item") for each in found]
             units += consumed(response).get(TABLE, 0)
             keys = response.get("UnprocessedKeys", {}).get(plan.table.name, {}).get("Keys", [])
         known = self._known(plan, filter(None, items))
         return ReadPage(known, len(known), {TABLE: units})
 
     def _known(self, plan: AccessPlan, items: Iterable[Item]) -> list[SampleItem]:
-        stored, table = self._sample.stored[plan.table.name], plan.table
-        return [each for item in items if (each := stored.get(row_key(table.keys, table.attribute_types, item)))]
+        """Return the sample's items that have the keys of these items."""
+        table = plan.table
+        stored = self._sample.stored[table.name]
+        keys = (row_key(table.keys, table.attribute_types, item) for item in items)
+        return [stored[key] for key in keys if key in stored]

@@ -1,4 +1,4 @@
-"""What a workload costs on DynamoDB in a month, on demand and provisioned."""
+"""Computes what a workload costs on DynamoDB in a month, on demand and provisioned."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ ITEM_OVERHEAD: Final = 100
 """Bytes that storage is billed for with each item and each index entry."""
 FREE_GB: Final = 25
 FREE_UNITS: Final = 25
-"""Provisioned units of each kind. The free tier covers only the Standard table class."""
+"""The provisioned read units, and write units, of the free tier. It covers only the Standard table class."""
 _Price: TypeAlias = Annotated[float, msgspec.Meta(ge=0, le=1e6)]
 
 
@@ -38,7 +38,9 @@ class Prices(msgspec.Struct, frozen=True):
 
 
 class BilledUse(msgspec.Struct, frozen=True):
-    """Units are per second at the peak; `utilization` is the average as a share of it. `size` is in billed bytes.
+    """A workload to be priced.
+
+    Units are per second at the peak; `utilization` is the average as a share of it. `size` is in billed bytes.
 
     Each of the `regions` takes every write and stores every item. Backups, restores and stream reads are per month;
     Lambda's stream reads are free.
@@ -67,7 +69,8 @@ class Bill(msgspec.Struct, frozen=True):
     on_demand_at_peak: float = 0.0
 
     def __add__(self, other: Bill) -> Bill:
-        return Bill(*map(sum, zip(msgspec.structs.astuple(self), msgspec.structs.astuple(other), strict=True)))
+        pairs = zip(msgspec.structs.astuple(self), msgspec.structs.astuple(other), strict=True)
+        return Bill(*map(sum, pairs))
 
     @property
     def break_even(self) -> float | None:
@@ -76,31 +79,33 @@ class Bill(msgspec.Struct, frozen=True):
 
 
 def billed_size(size: float, items: float) -> float:
-    """The bytes that storage is billed for."""
+    """Return the bytes that storage is billed for."""
     return size + items * ITEM_OVERHEAD
 
 
 def provisioned_units(units: float) -> int:
-    """The whole units that cover a rate."""
+    """Return the whole units that cover a rate."""
     return ceil(round(units, 6))
 
 
 def bill_of(use: BilledUse, prices: Prices) -> Bill:
-    """Provisioned capacity covers the peak all month."""
+    """Return the monthly bill of a workload. Provisioned capacity covers the peak all month."""
 
     def price(name: str) -> float:
         return float(getattr(prices, f"ia_{name}" if use.infrequent_access else name))
 
     is_free = use.free_tier and not use.infrequent_access
-    reads, writes = (
-        max(0, provisioned_units(each) - is_free * FREE_UNITS) for each in (use.read_units, use.write_units)
-    )
+    free_units = FREE_UNITS if is_free else 0
+    free_gb = FREE_GB if is_free else 0
+    reads = max(0, provisioned_units(use.read_units) - free_units)
+    writes = max(0, provisioned_units(use.write_units) - free_units)
     per_million = use.read_units * price("million_reads") + use.regions * use.write_units * price("million_writes")
-    at_peak, gigabytes = per_million * MONTH_H * 3_600 / 1e6, use.size / GB
+    at_peak = per_million * MONTH_H * 3_600 / 1e6
+    gigabytes = use.size / GB
     return Bill(
         on_demand=at_peak * use.utilization,
         provisioned=(reads * price("read_unit_hour") + use.regions * writes * price("write_unit_hour")) * MONTH_H,
-        storage=use.regions * max(0.0, gigabytes - is_free * FREE_GB) * price("gb_month"),
+        storage=use.regions * max(0.0, gigabytes - free_gb) * price("gb_month"),
         other=use.recovery * gigabytes * prices.recovery_gb_month
         + use.backup_gb * prices.backup_gb_month
         + use.restore_gb * prices.restore_gb

@@ -1,4 +1,8 @@
-"""How the values of a generated attribute are distributed."""
+"""The rules by which a design generates the attribute values of its sample items.
+
+`ValueTemplate` and `ComputedShard` derive a value from other attributes, with `of`. The others choose one with `draw`,
+from the item's position in the sample. Nothing is random, so a design always gives the same items.
+"""
 
 from __future__ import annotations
 
@@ -47,9 +51,10 @@ class Field(msgspec.Struct, frozen=True):
     width: int = 0
 
     def text(self, value: AttributeValue) -> str:
-        """The value as it stands in the template."""
+        """Return the text that replaces the field, padded with zeros to its width."""
         ((_, content),) = value.items()
-        return (str(content).lower() if isinstance(content, bool) else str(content)).rjust(self.width, "0")
+        text = str(content).lower() if isinstance(content, bool) else str(content)
+        return text.rjust(self.width, "0")
 
 
 class ValueTemplate(msgspec.Struct, frozen=True):
@@ -64,11 +69,11 @@ class ValueTemplate(msgspec.Struct, frozen=True):
 
     @property
     def is_copy(self) -> bool:
-        """A lone `{name}` keeps the attribute's type."""
+        """Whether the template is a lone `{name}`, which keeps the attribute's type."""
         return len(self.parts) == 1 and isinstance(self.parts[0], Field) and not self.parts[0].width
 
     def of(self, values: Item) -> AttributeValue:
-        """Its value. `values` must have all inputs."""
+        """Return the template filled with these values. `values` must have all inputs."""
         if self.is_copy:
             return values[self.inputs[0]]
         return {"S": "".join(part if isinstance(part, str) else part.text(values[part.name]) for part in self.parts)}
@@ -86,8 +91,9 @@ class ComputedShard(msgspec.Struct, frozen=True):
         return [self.source]
 
     def of(self, values: Item) -> AttributeValue:
-        """CRC-32 of the source's text, modulo `shards`."""
-        return {"N": str(crc32(Field(self.source).text(values[self.source]).encode()) % self.shards)}
+        """Return the CRC-32 of the source's text, modulo `shards`."""
+        text = Field(self.source).text(values[self.source])
+        return {"N": str(crc32(text.encode()) % self.shards)}
 
 
 class RandomShard(msgspec.Struct, frozen=True):
@@ -96,7 +102,7 @@ class RandomShard(msgspec.Struct, frozen=True):
     shards: int
 
     def draw(self, draw: Draw) -> tuple[AttributeValue, float]:
-        """The value, and the share of all items that have it."""
+        """Return the value, and the share of all items that have it."""
         return {"N": str(int(draw.quantile * self.shards))}, 1 / self.shards
 
 
@@ -107,7 +113,7 @@ class Choices(msgspec.Struct, frozen=True):
     bounds: tuple[float, ...] = (1.0,)
 
     def draw(self, draw: Draw) -> tuple[AttributeValue, float]:
-        """The value, and the share of all items that have it."""
+        """Return the value, and the share of all items that have it."""
         place = bisect(self.bounds, draw.quantile, hi=len(self.bounds) - 1)
         return self.values[place], self.bounds[place] - (self.bounds[place - 1] if place else 0)
 
@@ -121,38 +127,45 @@ class Numbered(msgspec.Struct, frozen=True):
     """The exponent of Zipf's law."""
 
     def draw(self, draw: Draw) -> tuple[AttributeValue, float]:
-        """The value, and the share of all items that have it."""
+        """Return the value, and the share of all items that have it."""
         if not self.distinct:
-            number, share = draw.number, 1 / draw.count
+            number = draw.number
+            share = 1 / draw.count
         elif not self.skew:  # a small sample takes the first values, so that related entities meet
-            number, share = int(draw.quantile * min(self.distinct, draw.size)) + 1, 1 / self.distinct
+            number = int(draw.quantile * min(self.distinct, draw.size)) + 1
+            share = 1 / self.distinct
         else:
-            low, high = self._area(0.5), self._area(self.distinct + 0.5)
+            # Inverse transform sampling: the value n owns the area under the curve from n - 0.5 to n + 0.5.
+            low = self._area(0.5)
+            high = self._area(self.distinct + 0.5)
             number = min(self.distinct, max(1, round(self._place(low + draw.quantile * (high - low)))))
             share = (self._area(number + 0.5) - self._area(number - 0.5)) / (high - low)
         return self.format.of({"n": {"N": str(number)}}), share
 
     def _area(self, place: float) -> float:
-        """The integral of x ** -skew, which stands for the sum over any number of values."""
+        """Return the integral of x ** -skew at `place`, which approximates the sum over any number of values."""
         return log(place) if self.skew == 1 else float(place ** (1 - self.skew)) / (1 - self.skew)
 
     def _place(self, area: float) -> float:
+        """Return the inverse of `_area`."""
         return exp(area) if self.skew == 1 else float((area * (1 - self.skew)) ** (1 / (1 - self.skew)))
 
 
 class CreationTime(msgspec.Struct, frozen=True):
-    """When the item was written. Stored items are spread over the last `days`."""
+    """The time at which the item was written. Stored items are spread over the last `days`."""
 
     unit: TimeUnit
     days: float
 
     def draw(self, draw: Draw) -> tuple[AttributeValue, float]:
-        """The value, and the share of all items that have it."""
-        span_s, (length, unit_s) = self.days * DAY_S, _UNITS[self.unit]
+        """Return the value, and the share of all items that have it."""
+        span_s = self.days * DAY_S
+        length, unit_s = _UNITS[self.unit]
         age_s = (1 - draw.number / draw.size) * span_s
         time = NOW + timedelta(seconds=-age_s if draw.written_s is None else draw.written_s + draw.quantile)
         text = time.isoformat(timespec="milliseconds")[:length]
-        return {"S": text} if length else {"N": str(int(time.timestamp()))}, min(1.0, unit_s / span_s)
+        value: AttributeValue = {"S": text} if length else {"N": str(int(time.timestamp()))}
+        return value, min(1.0, unit_s / span_s)
 
 
 class Filler(msgspec.Struct, frozen=True):
@@ -161,7 +174,7 @@ class Filler(msgspec.Struct, frozen=True):
     size: int
 
     def draw(self, _: Draw) -> tuple[AttributeValue, float]:
-        """The value, which all items have."""
+        """Return the value, and a share of 1 because all items have it."""
         return {"S": "x" * self.size}, 1.0
 
 

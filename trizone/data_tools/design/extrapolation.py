@@ -1,4 +1,7 @@
-"""Scales a read of a sample up to the item collections in production."""
+"""Scales a read of a design's sample items up to what it would read and cost in production.
+
+Each sample item has a *weight*: the number of production items that it represents among those that a key selects.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +17,7 @@ from trizone.data_tools.design.usage import Units
 from trizone.dynamo.capacity import read_units
 
 RANGE_SHARE: Final = 0.5
+"""The share of an item collection that a pattern's `range` is assumed to cover."""
 
 
 class ScaledReading(NamedTuple):
@@ -25,23 +29,31 @@ class ScaledReading(NamedTuple):
 
 
 def in_production(sample: Sample, plan: AccessPlan, reading: Reading) -> ScaledReading:
-    """The reading itself if the sample has all items."""
+    """Return the reading scaled up to production, or unchanged if the sample has all items."""
     as_read = ScaledReading(reading.scanned, len(reading.items), reading.units)
     if all(sample.weight(each) <= 1 for each in sample.design.entities.values() if each.table == plan.table.name):
         return as_read
-    share, narrowing = (_narrowing(sample, plan, each) for each in (plan.ranged, plan.wanted.keys()))
+    read_share = _narrowing(sample, plan, plan.ranged)
+    returned_share = _narrowing(sample, plan, plan.wanted.keys())
     read = size = returned = 0.0
     for request in plan.requests:
-        items, keys = selected(sample, plan, request), [*equalities(request), *plan.fixed]
+        items = selected(sample, plan, request)
+        keys = [*equalities(request), *plan.fixed]
         for item, weight in _weighted(sample, items, keys):
-            read += weight * share
-            size += weight * share * item.entries[plan.target].size
+            read += weight * read_share
+            size += weight * read_share * item.entries[plan.target].size
         wanted = _weighted(sample, filter(plan.wants, items), [*keys, *equalities(plan.wanted)])
-        returned += narrowing * sum(weight for _, weight in wanted)
+        returned += returned_share * sum(weight for _, weight in wanted)
+
+    # With a limit, only this share of the matching items is read.
     needed = min(1.0, plan.limit * len(plan.requests) / returned) if plan.limit and returned else 1.0
     if read * needed <= reading.scanned + 1e-6 or not reading.scanned:
         return as_read
-    returned = min(max(returned, min(1, len(reading.items))), plan.pattern.limit or read)
+    returned_min = 1 if reading.items else 0
+    returned_max = plan.pattern.limit or read
+    returned = min(max(returned, returned_min), returned_max)
+
+    # Fetches from the table grow with the items that a global index returns, or that a local index reads.
     fetches = returned / max(1, len(reading.items)) if plan.is_global else read * needed / reading.scanned
     units = {target: amount * fetches for target, amount in reading.units.items()}
     units[plan.target] = max(reading.units[plan.target], read_units(round(size * needed), plan.pattern.consistent))
@@ -49,7 +61,10 @@ def in_production(sample: Sample, plan: AccessPlan, reading: Reading) -> ScaledR
 
 
 def _narrowing(sample: Sample, plan: AccessPlan, names: Iterable[str]) -> float:
-    """Corrects the share that ranges of these attributes cover: of a collection with one sample item, it is all."""
+    """Return the factor that corrects the share of items within the ranges of these attributes.
+
+    A small sample overstates that share: in a collection with one sample item, a range covers everything.
+    """
     ranges = {name: plan.wanted[name] for name in names if plan.wanted[name].operator != "="}
     fixed = {name: each for name, each in plan.wanted.items() if each.operator == "="}
     items = [each.values for entity in plan.pattern.entities for each in sample.items[entity.name]]
@@ -61,7 +76,7 @@ def _narrowing(sample: Sample, plan: AccessPlan, names: Iterable[str]) -> float:
 
 
 def _weighted(sample: Sample, items: Iterable[SampleItem], fixed: list[str]) -> list[tuple[SampleItem, float]]:
-    """Items that agree in the `fixed` attributes, each with the number that it stands for."""
+    """Return each item with its weight. The items must agree in the `fixed` attributes."""
     weights: dict[str, float] = {}
     pairs = []
     for item in items:
@@ -72,6 +87,7 @@ def _weighted(sample: Sample, items: Iterable[SampleItem], fixed: list[str]) -> 
 
 
 def _weight(sample: Sample, item: SampleItem, fixed: set[str]) -> float:
+    """Return how many production items with the same `fixed` attributes this sample item represents."""
     entity = item.entity
     if not fixed or sample.weight(entity) <= 1:
         return sample.weight(entity)

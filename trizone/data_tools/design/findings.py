@@ -1,4 +1,4 @@
-"""The warnings that follow from how tables are used, each with a remedy."""
+"""Builds the warnings of a design report from predicted or observed usage, each with a remedy."""
 
 from __future__ import annotations
 
@@ -14,11 +14,12 @@ from trizone.dynamo.throttling import Direction
 from trizone.toolkit.terminal.sizes import size_text
 
 WASTED_SHARE_MAX: Final = 0.5
-"""Of the items that a Query reads."""
+"""A Query is wasteful if it discards a larger share of its items, and those cost at least `WASTED_UNITS_MIN`."""
 WASTED_UNITS_MIN: Final = 0.5
 INDEX_COST_MIN: Final = 0.1
 """An index with a smaller share of its table's cost is not worth a warning."""
 INDEX_COST_FACTOR: Final = 2
+"""An index is costly if its share of the cost exceeds this many times its share of the reads."""
 YEAR_D: Final = 365
 COLLECTION_BYTES_MAX: Final = 10 * GB
 """DynamoDB's limit with a local index, and the size of a partition."""
@@ -26,12 +27,12 @@ _BACK_PRESSURE: Final = " An exhausted index throttles the table's writes."
 
 
 def subject_of(table: str, index: str) -> str:
-    """Such as `orders/by_store`."""
+    """Return the name of a table or index in a warning, such as `orders/by_store`."""
     return f"{table}/{index}" if index else table
 
 
 def rate_of(patterns: Sequence[PatternUse], use: TableUse, index: str, direction: Direction) -> float:
-    """The units a second of a table, without its indexes, or of one index."""
+    """Return the units per second of a table, without its indexes, or of one index."""
     own = (each for each in patterns if each.table == use.table.name)
     return sum(
         each.per_second * (each.read_units if direction == "Read" else each.write_units).get(index, 0) for each in own
@@ -39,9 +40,11 @@ def rate_of(patterns: Sequence[PatternUse], use: TableUse, index: str, direction
 
 
 def hot_partition(load: PartitionLoad) -> DesignFinding:
-    """For a load that `is_hot`."""
-    kind, limit = load.direction.lower(), figure(load.limit)
-    if load.keys and (key := load.keys[0]).units > load.limit:
+    """Return the warning for a load that `is_hot`."""
+    kind = load.direction.lower()
+    limit = figure(load.limit)
+    if load.keys and load.keys[0].units > load.limit:
+        key = load.keys[0]
         text = f"{key.key} takes {figure(key.units)} {kind} units a second, and a partition allows {limit}."
         remedy = (
             f"Choose a partition key with more values, or add a suffix with at least {ceil(2 * key.units / load.limit)}"
@@ -59,7 +62,7 @@ def hot_partition(load: PartitionLoad) -> DesignFinding:
 
 
 def wasteful_read(use: PatternUse) -> Iterator[DesignFinding]:
-    """A Scan that has a remedy, or a Query that throws away most of what it pays for."""
+    """Yield a warning of a Scan that has a remedy, or of a Query that throws away most of what it pays for."""
     counts = f"reads {figure(use.items_read)} items to return {figure(use.items_returned)}"
     wasted = 1 - use.items_returned / use.items_read if use.items_read else 0.0
     if use.operation == "Scan" and use.remedy:
@@ -74,7 +77,10 @@ def wasteful_read(use: PatternUse) -> Iterator[DesignFinding]:
 def costly_index(
     table: str, index: Index, cost_share: float, query_share: float, added: float
 ) -> Iterator[DesignFinding]:
-    """`added` is its cost as a share of the table's own. The other shares are of the table with all its indexes."""
+    """Yield a warning of an index that nothing reads, or that costs far more than its share of the reads.
+
+    `added` is its cost as a share of the table's own. The other shares are of the table with all its indexes.
+    """
     text = f"It adds {added:.0%} to the table's cost and serves {query_share:.0%} of its reads."
     if not query_share:
         text = f"No pattern reads it, and it adds {added:.0%} to the table's cost."
@@ -85,20 +91,23 @@ def costly_index(
 
 
 def short_capacity(patterns: Sequence[PatternUse], use: TableUse) -> Iterator[DesignFinding]:
-    """Provisioned units that the patterns exceed."""
-    for space in key_spaces(use.table) if use.table.billing == "PROVISIONED" else ():
+    """Yield a warning wherever the patterns exceed the provisioned units of the table or of a global index."""
+    if use.table.billing != "PROVISIONED":
+        return
+    for space in key_spaces(use.table):
         limits: dict[Direction, int] = {"Read": space.throughput.read, "Write": space.throughput.write}
         for direction, limit in limits.items():
             needed = provisioned_units(sum(rate_of(patterns, use, each, direction) for each in space.targets))
             if needed > limit:
                 text = f"It needs {needed:,} {direction.lower()} units and has {limit:,}."
-                text += _BACK_PRESSURE if space.name != TABLE and direction == "Write" else ""
+                if space.name != TABLE and direction == "Write":
+                    text += _BACK_PRESSURE
                 remedy = "Provision more, or use auto scaling or on-demand capacity."
                 yield DesignFinding("capacity", subject_of(use.table.name, space.name), text, remedy)
 
 
 def growing_list(pattern: str, attribute: str) -> DesignFinding:
-    """A list that a pattern appends to."""
+    """Return the warning for a list that a pattern appends to."""
     text = f"The list {attribute} grows without bound. Each write pays for the whole item, and fails at 400 KB."
     return DesignFinding("growth", pattern, text, "Store each element as an item, such as CUSTOMER#123 / FAVORITE#456.")
 

@@ -1,4 +1,9 @@
-"""Finds the key conditions that a table or index offers for what a caller knows."""
+"""Translates the comparisons of a design's read pattern into key conditions on a table or index.
+
+Each entity (a kind of item) builds its keys from templates, such as ORDER#{date}#{id}. A key is split into *pieces*:
+literal text and attributes. The pattern's caller *knows* the attributes that it compares with `=`. A key whose pieces
+are all known gives an equality, and a sort key whose first pieces are known gives a prefix or a range.
+"""
 
 from __future__ import annotations
 
@@ -32,13 +37,17 @@ class _Piece(NamedTuple):
     field: Field
     value: AttributeValue | None
     is_text: bool = False
-    """It stands inside a string."""
+    """Whether it is part of a string, rather than the key's whole value."""
 
 
 def key_conditions(entities: tuple[Entity, ...], keys: KeySchema, wanted: Comparisons) -> KeyConditions | None:
-    """None unless the caller can name the partition key, and it is the same for all entities."""
+    """Return the conditions on `keys` that find the `wanted` items of all these entities.
+
+    Return None unless the caller knows each entity's whole key, or a partition key that all of them share.
+    """
     found = [_Resolver(entity, wanted).conditions(keys) for entity in entities]
-    if (first := found[0]) is None or None in found:
+    first = found[0]
+    if first is None or None in found:
         return None
     all_ = [each for each in found if each is not None]
     if all(each.requests == first.requests for each in all_):
@@ -47,6 +56,8 @@ def key_conditions(entities: tuple[Entity, ...], keys: KeySchema, wanted: Compar
         requests = [request for each in all_ for request in each.requests]
         distinct = [each for place, each in enumerate(requests) if each not in requests[:place]]
         return KeyConditions(distinct, set.intersection(*(each.used for each in all_)), set())
+
+    # The entities' sort keys differ, so query their common partition for the prefix that they share.
     partitions = [[{name: request[name] for name in keys.hash} for request in each.requests] for each in all_]
     if any(each != partitions[0] for each in partitions):
         return None
@@ -58,7 +69,7 @@ def key_conditions(entities: tuple[Entity, ...], keys: KeySchema, wanted: Compar
 
 
 def _prefix(comparison: Comparison | None) -> str:
-    """How all values begin that meet it."""
+    """Return the prefix shared by all strings that meet the comparison."""
     if comparison is None or comparison.operator not in ("=", "begins_with", "between"):
         return ""
     return _common_prefix([value.get("S", "") for value in comparison.values])
@@ -70,12 +81,15 @@ def _common_prefix(texts: list[str]) -> str:
 
 
 class _Resolver:
+    """Finds the key conditions for one entity."""
+
     def __init__(self, entity: Entity, wanted: Comparisons) -> None:
         self._entity = entity
         self._wanted = wanted
         self._known: Item = {name: each.values[0] for name, each in wanted.items() if each.operator == "="}
 
     def conditions(self, keys: KeySchema) -> KeyConditions | None:
+        """Return a condition for each shard, or None if the partition key is unknown or has too many shards."""
         unknown = {piece.field.name for name in keys.hash for piece in self._pieces(name) if piece.value is None}
         shards = {name: self._shards(name) for name in sorted(unknown)}
         if not 0 < prod(shards.values()) <= SHARDS_MAX:
@@ -87,10 +101,12 @@ class _Resolver:
         return found[0]._replace(requests=[each.requests[0] for each in found], used=found[0].used - unknown)
 
     def _shards(self, name: str) -> int:
+        """Return the number of shards if the attribute is a shard number, or else 0."""
         distribution = self._entity.distribution(name)
         return distribution.shards if isinstance(distribution, RandomShard | ComputedShard) else 0
 
     def _request(self, keys: KeySchema) -> KeyConditions:
+        """Return one request's condition: equalities for the known keys, then perhaps a range on the next."""
         request: Comparisons = {}
         used: set[str] = set()
         for name in keys.attributes:
@@ -103,19 +119,26 @@ class _Resolver:
             following = pieces[len(known)]
             order = {name, following.field.name} if self._keeps_order(following) else {name}
             comparison = self._wanted.get(following.field.name) if self._keeps_order(following) else None
-            if not following.is_text:
-                used |= order if comparison else set()
-            else:
+            if following.is_text:
                 comparison = _inside(_joined(known)["S"], following.field, comparison)
-            return KeyConditions([request | ({name: comparison} if comparison else {})], used, order)
+            elif comparison:
+                used |= order
+            if comparison:
+                request[name] = comparison
+            return KeyConditions([request], used, order)
         return KeyConditions([request], used, set())
 
     def _keeps_order(self, piece: _Piece) -> bool:
-        """In a string, 10 sorts before 9 unless both are padded. Seconds since the epoch have ten digits."""
-        name, entity = piece.field.name, self._entity
+        """Return whether the key sorts in the order of this piece's values.
+
+        In a string, 10 sorts before 9 unless both are padded. Seconds since the epoch have ten digits.
+        """
+        name = piece.field.name
+        entity = self._entity
         return not piece.is_text or bool(piece.field.width) or entity.kind(name) == "S" or entity.is_timed(name)
 
     def _pieces(self, name: str, width: int = 0, *, is_text: bool = False) -> list[_Piece]:
+        """Split an attribute into pieces by expanding its templates, and fill in the known values."""
         value = self._known.get(name)
         if name not in self._wanted and value is None and not any(name in item for item in self._entity.items):
             match distribution := self._entity.distribution(name):
@@ -140,14 +163,14 @@ class _Resolver:
 
 
 def _joined(pieces: list[_Piece]) -> AttributeValue:
-    """The value of pieces that are all known."""
+    """Return the value made of pieces that are all known."""
     if pieces and not pieces[0].is_text:
         return pieces[0].value or {}
     return {"S": "".join(piece.field.text(piece.value or {}) for piece in pieces)}
 
 
 def _inside(prefix: str, field: Field, comparison: Comparison | None) -> Comparison | None:
-    """A condition on a string that holds for at least the items whose field after `prefix` meets the comparison."""
+    """Translate a comparison of the field after `prefix` into one of the whole string, which may match more items."""
     texts = [prefix + field.text(value) for value in comparison.values] if comparison else [prefix]
     if comparison is None or comparison.operator == "begins_with":
         return Comparison("begins_with", ({"S": texts[0]},)) if texts[0] else None

@@ -1,4 +1,8 @@
-"""Runs a design's patterns at their rates under DynamoDB's limits, both scaled down to what this machine can do."""
+"""Load-tests a design on a temporary cluster, to find the access patterns that DynamoDB would throttle.
+
+The patterns' rates and DynamoDB's limits are divided by the same *divisor*, so that this machine can keep up. If it
+cannot, the attempt is repeated with a larger one. A *run* is one execution of a pattern, with all its requests.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +39,7 @@ from trizone.toolkit.client.router_client import RouterClient
 _THROTTLED_ACTIONS: Final = {"ThrottlingError", "ProvisionedThroughputExceeded"}
 """The codes of throttled actions in a cancelled transaction."""
 DIVISORS: Final = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000)
-"""Each divides the limits of a partition."""
+"""The divisors to try. Each divides the limits of a partition without a remainder."""
 REQUESTS_PER_SECOND: Final = 200
 UNITS_PER_SECOND: Final = 2_000
 """What a first attempt asks of this machine at most."""
@@ -60,13 +64,15 @@ class _Stream(NamedTuple):
 
 
 def run_load(prediction: Prediction, report: DesignReport, seconds: int) -> DesignReport:
-    """The report with the result, in which throttled patterns fail. Raises DesignError and ApiError."""
+    """Run the test and add its result to the report, where throttled patterns fail. Raises DesignError and ApiError."""
     pairs = zip(prediction.sample.design.patterns, report.patterns, strict=True)
     streams = [_stream(prediction, pattern, use) for pattern, use in pairs if use.per_second and not use.failure]
     requests = sum(each.per_second * each.use.requests for each in streams)
     needs: dict[tuple[str, str], float] = defaultdict(float)  # in partitions
-    units, limits = 0.0, ThrottlingPolicy()
-    for use in (each.use for each in streams):
+    units = 0.0
+    limits = ThrottlingPolicy()
+    for stream in streams:
+        use = stream.use
         for of_run, limit in (
             (use.read_units, limits.partition_read_units),
             (use.write_units, limits.partition_write_units),
@@ -74,13 +80,14 @@ def run_load(prediction: Prediction, report: DesignReport, seconds: int) -> Desi
             for target, amount in of_run.items():
                 units += use.per_second * amount
                 needs[use.table, target] += use.per_second * amount / limit
-    least = max(requests / REQUESTS_PER_SECOND, units / UNITS_PER_SECOND)
+    least = max(requests / REQUESTS_PER_SECOND, units / UNITS_PER_SECOND)  # the smallest divisor that may work
     partitions = max([PARTITIONS, *(ceil(2 * each) for each in needs.values())])
     while True:
         if least > DIVISORS[-1] or partitions > PARTITIONS_MAX:
             raise DesignError("These rates are too high for --load on this machine; lower them, or check without it.")
         divisor = next(each for each in DIVISORS if each >= least)
-        if (outcomes := _attempt(prediction, streams, divisor, partitions, seconds)) is not None:
+        outcomes = _attempt(prediction, streams, divisor, partitions, seconds)
+        if outcomes is not None:
             return _with_result(report, LoadResult(seconds, divisor, partitions, outcomes))
         least = divisor + 1
 
@@ -96,9 +103,11 @@ def _with_result(report: DesignReport, result: LoadResult) -> DesignReport:
 
 
 def _stream(prediction: Prediction, pattern: AccessPattern, use: PatternUse) -> _Stream:
+    """Return an endless stream of the pattern's runs."""
     if pattern.action != "read":
         return _Stream(use, use.per_second, _writes(prediction, pattern))
-    sample, reads = prediction.sample, prediction.reads[pattern.name]
+    sample = prediction.sample
+    reads = prediction.reads[pattern.name]
     plans = [read.plan for read in reads]
     if pattern.given:
         among = candidates(sample, pattern)
@@ -109,15 +118,23 @@ def _stream(prediction: Prediction, pattern: AccessPattern, use: PatternUse) -> 
 
 
 def _writes(prediction: Prediction, pattern: AccessPattern) -> Iterator[_Run]:
-    """Puts add new items if they can. Otherwise every second turn undoes the one before, at the same cost."""
-    sample, entity = prediction.sample, pattern.entities[0]
-    first, has_new_items = entity.count + 1, pattern.action == "put" and sample.is_generated(entity)
+    """Yield the runs of a write pattern without end.
+
+    Puts add new items if they can. Otherwise every second turn undoes the one before, at the same cost.
+    """
+    sample = prediction.sample
+    entity = pattern.entities[0]
+    first = entity.count + 1
+    has_new_items = pattern.action == "put" and sample.is_generated(entity)
     reverse = replace(pattern, action=_REVERSE[pattern.action])
     for turn in count():
         changes = changes_of(sample, pattern, first, turn)
         first += len(changes)
-        written = reverse if turn % 2 and not has_new_items else pattern
-        for change in changes if written is pattern else (ItemWrite(after, before) for before, after in changes):
+        written = pattern
+        if turn % 2 and not has_new_items:
+            written = reverse
+            changes = [ItemWrite(after, before) for before, after in changes]
+        for change in changes:
             operation, request = write_request(written, sample.design.tables[pattern.table], change)
             yield partial(RouterClient.send, operation=operation, request=request)
 
@@ -125,7 +142,10 @@ def _writes(prediction: Prediction, pattern: AccessPattern) -> Iterator[_Run]:
 def _attempt(
     prediction: Prediction, streams: list[_Stream], divisor: int, partitions: int, seconds: int
 ) -> list[PatternLoad] | None:
-    """None if the machine is too slow. Tables are warm, and have no unused capacity saved."""
+    """Run the test on a new cluster, and return each pattern's outcome, or None if the machine is too slow.
+
+    The tables are warm, and have no burst capacity saved.
+    """
     limits = ThrottlingPolicy()
     settings: dict[str, float] = {"partitions_per_table": partitions, "splits_at_once": 0, "burst_seconds": 1}
     for direction in ("read", "write"):
@@ -151,6 +171,8 @@ def _scaled(table: Table, divisor: int) -> Table:
 
 
 def _send(client: RouterClient, streams: list[_Stream], divisor: int, seconds: int) -> list[PatternLoad] | None:
+    """Send each stream's runs at even intervals. Return the outcomes, or None if the sending falls behind."""
+
     def schedule(number: int) -> Iterator[tuple[float, int, _Run]]:
         stream = streams[number]
         runs = round(seconds * stream.per_second / divisor)
@@ -158,7 +180,9 @@ def _send(client: RouterClient, streams: list[_Stream], divisor: int, seconds: i
 
     planned = list(heapq.merge(*map(schedule, range(len(streams))), key=lambda each: each[0]))
     sent: list[list[Future[str]]] = [[] for _ in streams]
-    free, start, lost_s = Semaphore(CLIENTS), time.monotonic(), 0.0
+    free = Semaphore(CLIENTS)
+    start = time.monotonic()
+    lost_s = 0.0
     with ThreadPoolExecutor(CLIENTS) as clients:
         for due_s, number, run in planned:
             free.acquire()
@@ -167,17 +191,20 @@ def _send(client: RouterClient, streams: list[_Stream], divisor: int, seconds: i
             if lost_s > seconds * LOST_SHARE_MAX:
                 return None
             time.sleep(max(0.0, -lag_s))
-            sent[number].append(future := clients.submit(_cause, run, client))
+            future = clients.submit(_cause, run, client)
+            sent[number].append(future)
             future.add_done_callback(lambda _: free.release())
     causes = [Counter(future.result() for future in futures) for futures in sent]
     return [
-        PatternLoad(stream.use.name, each.total(), each.total() - each[""], sorted(each.keys() - {""}))
+        PatternLoad(
+            stream.use.name, runs=each.total(), throttled=each.total() - each[""], causes=sorted(each.keys() - {""})
+        )
         for stream, each in zip(streams, causes, strict=True)
     ]
 
 
 def _cause(run: _Run, client: RouterClient) -> str:
-    """The limit that throttled the run; empty if none did. Conflicts of transactions are no throttling."""
+    """Execute the run, and return whose limit throttled it, or "". Transaction conflicts do not count."""
     try:
         run(client)
     except ApiError as error:

@@ -1,4 +1,7 @@
-"""A validated design: tables, the entities in them, and access patterns."""
+"""The types of a validated design file: tables, the entities (kinds of items) in them, and access patterns.
+
+`file.reading` builds a `Design`, and `sample` generates items from the rules of its entities.
+"""
 
 from __future__ import annotations
 
@@ -40,10 +43,12 @@ class Comparison(msgspec.Struct, frozen=True):
     values: tuple[AttributeValue, ...]
 
     def holds(self, value: AttributeValue | None) -> bool:
-        """Whether the attribute's value, None if it is missing, meets it."""
+        """Return whether a value meets the condition. None stands for a missing attribute."""
         first = self.values[0]
-        if value is None or self.operator == "=":
-            return value is not None and equal(value, first)
+        if value is None:
+            return False
+        if self.operator == "=":
+            return equal(value, first)
         if self.operator == "begins_with":
             return "S" in value and value["S"].startswith(first["S"])
         if (order := compare(value, first)) is None:
@@ -57,17 +62,20 @@ Comparisons: TypeAlias = dict[str, Comparison]
 
 
 def equal_to(value: AttributeValue) -> Comparison:
-    """The comparison with `=`."""
+    """Return the comparison `= value`."""
     return Comparison("=", (value,))
 
 
 def all_hold(comparisons: Comparisons, values: Item) -> bool:
-    """Whether the values meet every comparison."""
+    """Return whether the values meet every comparison."""
     return all(comparison.holds(values.get(name)) for name, comparison in comparisons.items())
 
 
 class AttributeRule(msgspec.Struct, frozen=True):
-    """It exists only `when` these hold. One that is not `stored` only appears inside others."""
+    """The rule that generates one attribute.
+
+    An item has the attribute only if the comparisons in `when` hold. One that is not `stored` is only input for others.
+    """
 
     distribution: Distribution
     when: Comparisons = {}
@@ -87,21 +95,22 @@ class Entity(msgspec.Struct, frozen=True):
     count: int
     attributes: dict[str, AttributeRule] = {}
     items: tuple[Item, ...] = ()
-    """The first items of the sample. What they lack is generated, and the others copy what is not."""
+    """The first items of the sample. Rules fill their gaps, and later items copy the attributes without a rule."""
     identity: tuple[str, ...] = ()
-    """No two items agree in all of these."""
+    """The attributes that identify an item: no two items agree in all of them."""
 
     @property
     def names(self) -> set[str]:
-        """Of all attributes that an item may have."""
+        """The names of all attributes that an item may have."""
         return {*self.attributes, *(name for item in self.items for name in item)}
 
     def distribution(self, name: str) -> Distribution | None:
-        """None for an attribute that only the given items have."""
-        return attribute.distribution if (attribute := self.attributes.get(name)) else None
+        """Return the attribute's distribution, or None if only the given items have it."""
+        rule = self.attributes.get(name)
+        return rule.distribution if rule else None
 
     def kind(self, name: str) -> str | None:
-        """The attribute's type, such as "S", in the first item that has it."""
+        """Return the attribute's type, such as "S", in the first item that has it."""
         if value := next((item[name] for item in self.items if name in item), None):
             return next(iter(value))
         match distribution := self.distribution(name):
@@ -111,10 +120,11 @@ class Entity(msgspec.Struct, frozen=True):
                 return self.kind(distribution.inputs[0]) if distribution.is_copy else "S"
             case ComputedShard():
                 return "N"
-        return next(iter(distribution.draw(Draw(1, 0.0, 1, 1, None))[0]))
+        example, _ = distribution.draw(Draw(number=1, quantile=0.0, size=1, count=1, written_s=None))
+        return next(iter(example))
 
     def roots(self, *names: str) -> set[str]:
-        """The attributes that these are made of and that depend on no others. Constants are left out."""
+        """Return the attributes that these are made of and that depend on no others. Constants are left out."""
         found: set[str] = set()
         for name in names:
             match distribution := self.distribution(name):
@@ -127,23 +137,23 @@ class Entity(msgspec.Struct, frozen=True):
         return found
 
     def is_unique(self, *names: str) -> bool:
-        """Whether no two items agree in all of these attributes."""
+        """Return whether no two items agree in all of these attributes."""
         if self.identity and self.roots(*self.identity) <= self.roots(*names):
             return True
         return any(isinstance(each, Numbered) and not each.distinct for each in self._root_distributions(names))
 
     def is_timed(self, *names: str) -> bool:
-        """Whether one of these attributes changes as time passes."""
+        """Return whether one of these attributes changes as time passes."""
         return any(isinstance(each, CreationTime) for each in self._root_distributions(names))
 
     def depends_on(self, name: str, changed: str) -> bool:
-        """Whether a change of one attribute may change another."""
+        """Return whether a change of the attribute `changed` may change `name`."""
         inputs = self.attributes[name].inputs if name in self.attributes else ()
         return name == changed or any(self.depends_on(each, changed) for each in inputs)
 
     def implies(self, present: Iterable[str], name: str, comparison: Comparison) -> bool:
-        """Whether an item that has the `present` attributes meets a comparison, because one exists only then."""
-        rules = (rule for each in present if (rule := self.attributes.get(each)))
+        """Return whether one of the `present` attributes exists only when `name` meets the comparison."""
+        rules = (self.attributes[each] for each in present if each in self.attributes)
         return any(rule.when.get(name) == comparison or self.implies(rule.inputs, name, comparison) for rule in rules)
 
     def _root_distributions(self, names: tuple[str, ...]) -> list[Distribution | None]:
@@ -151,7 +161,7 @@ class Entity(msgspec.Struct, frozen=True):
 
 
 class AccessPattern(msgspec.Struct, frozen=True):
-    """Something that the application does. docs/using/design-file.md describes the members."""
+    """A read or write that the application makes. docs/using/design-file.md describes the members."""
 
     name: str
     action: Action
@@ -170,7 +180,7 @@ class AccessPattern(msgspec.Struct, frozen=True):
     scan: bool = False
     expect: int | None = None
     changes: dict[str, AttributeValue | None] = {}
-    """None stands for any other value."""
+    """The values that an update sets. None stands for any value but the current one."""
     append: str = ""
 
     @property
@@ -180,7 +190,7 @@ class AccessPattern(msgspec.Struct, frozen=True):
 
 
 class Design(msgspec.Struct, frozen=True):
-    """`utilization` is the average load as a share of the patterns' rates."""
+    """A whole design file. `utilization` is the average load as a share of the patterns' rates."""
 
     tables: dict[str, Table]
     entities: dict[str, Entity]

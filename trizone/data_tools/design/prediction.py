@@ -1,4 +1,9 @@
-"""Predicts what each pattern of a design reads and writes, with the store's own hashing and capacity rules."""
+"""Predicts what each pattern of a design reads and writes, with the store's own hashing and capacity rules.
+
+Each access pattern is run on the design's sample items, and the result is scaled up to production. A *run* is one
+execution of a pattern, and a *target* is the table or one of its indexes. A *caller* is one set of values for a read's
+`given` attributes, such as one customer.
+"""
 
 from __future__ import annotations
 
@@ -38,8 +43,9 @@ from trizone.dynamo.values import dump
 from trizone.formats.plain_json import plain_text
 
 EXAMPLES: Final = 5
-"""Runs of each pattern on a cluster, with different items."""
+"""This many runs of each pattern are kept, to be verified on a cluster."""
 GROUPS: Final = 8
+"""This many of the commonest callers get a run each, and all others share as many runs."""
 _Element = TypeVar("_Element")
 
 
@@ -51,14 +57,17 @@ class PlannedRead(NamedTuple):
 
 
 class Prediction:
-    """`usage`, and by pattern the `reads` and `writes` that can check it. The constructor raises DesignError."""
+    """The predicted `usage` of a design. The constructor computes it, and raises DesignError.
+
+    `reads` and `writes` have example runs by pattern name, with which a cluster can verify the prediction.
+    """
 
     def __init__(self, sample: Sample) -> None:
         self.sample = sample
         self.reads: dict[str, list[PlannedRead]] = {}
         self.writes: dict[str, list[ItemWrite]] = {}
         self.sample_units: dict[str, float] = {}
-        """The mean of a read's runs before it is scaled up."""
+        """The mean units of each read pattern on the sample, before scaling."""
         self._loads: dict[tuple[str, str, Direction], LoadCounter] = defaultdict(LoadCounter)
         self._findings: list[DesignFinding] = []
         design = sample.design
@@ -72,15 +81,18 @@ class Prediction:
         )
 
     def _table(self, table: Table) -> TableUse:
+        """Return the items and bytes that the table and its indexes have in production."""
         items: dict[str, float] = defaultdict(float)
         sizes: dict[str, float] = defaultdict(float)
         for each in self.sample.stored[table.name].values():
             for target, entry in each.entries.items():
-                items[target] += (weight := self.sample.weight(each.entity))
+                weight = self.sample.weight(each.entity)
+                items[target] += weight
                 sizes[target] += weight * entry.size
         return TableUse(table, dict(items), dict(sizes))
 
     def _write(self, pattern: AccessPattern) -> PatternUse:
+        """Predict a write pattern. Its load is divided between each item's old and new key."""
         use = PatternUse(pattern.name, pattern.table, operation_of(pattern), pattern.per_second)
         if problem := remedies.write_problem(self.sample, pattern):
             return use.failed(*problem)
@@ -95,6 +107,7 @@ class Prediction:
         return use.having(write_units=_mean(units))
 
     def _read(self, pattern: AccessPattern) -> PatternUse:
+        """Predict a read pattern on the index that it names, or else on the best target that can serve it."""
         among = candidates(self.sample, pattern)
         if not among and (pattern.expect != 0 or pattern.given or pattern.range):
             return PatternUse(pattern.name, pattern.table, "", pattern.per_second).failed(*remedies.NO_ITEMS)
@@ -114,10 +127,11 @@ class Prediction:
         return remedies.judged(use, self.sample, reads, [each.plan for each in ranked], among)
 
     def _ranked(self, pattern: AccessPattern, wanted: Comparisons) -> list[PlannedRead]:
-        """A plan on the table and on each index, best first."""
+        """Return a plan on the table and on each index, best first."""
 
         def rank(read: PlannedRead) -> tuple[bool, bool, bool, float, int]:
-            plan, units = read.plan, sum(in_production(self.sample, *read).units.values())
+            plan = read.plan
+            units = sum(in_production(self.sample, *read).units.values())
             return plan.operation == "Scan", plan.ignores_caller, not plan.is_sorted, units, read.reading.scanned
 
         targets = (TABLE, *indexes_of(self.sample.design.tables[pattern.table]))
@@ -130,13 +144,16 @@ class Prediction:
         return PlannedRead(plan, follow(plan, SamplePages(self.sample)))
 
     def _measured(self, use: PatternUse, reads: list[PlannedRead], groups: list[list[SampleItem]]) -> PatternUse:
-        """Each read stands for the callers of its group. Also adds their load."""
-        plan, runs = reads[0].plan, [in_production(self.sample, *read) for read in reads]
+        """Return `use` with the means of the reads, and add their load. Each read represents a group of callers."""
+        plan = reads[0].plan
+        runs = [in_production(self.sample, *read) for read in reads]
         weights = [len(group) or 1 for group in groups]
         scanned = selected(self.sample, plan, {}) if plan.operation == "Scan" else None
         units = _mean([run.units for run in runs], weights)
         parts = [(run.units, group, len(group) / sum(weights)) for run, group in zip(runs, groups, strict=True)]
-        for of_run, held, share in [(units, scanned, 1.0)] if scanned else parts:
+        if scanned:  # a Scan puts its load on all items, whoever the caller is
+            parts = [(units, scanned, 1.0)]
+        for of_run, held, share in parts:
             for target, amount in of_run.items():
                 for each in held:
                     self._add_load(plan.pattern, each, target, "Read", amount * share / len(held))
@@ -153,9 +170,13 @@ class Prediction:
     def _add_load(
         self, pattern: AccessPattern, item: SampleItem, target: str, direction: Direction, units: float
     ) -> None:
+        """Add the units, at the pattern's rate, to the item's partition, and to its key unless that is unique."""
         table = self.sample.design.tables[pattern.table]
         index = next((each for each in table.global_indexes if each.name == target), None)
-        names, entity, target = (index or table).keys.hash, item.entity, target if index else TABLE
+        names = (index or table).keys.hash
+        entity = item.entity
+        if not index:  # a local index shares the table's partitions
+            target = TABLE
         stands_for_many = pattern.action == "put" or (self.sample.weight(entity) > 1 and not pattern.where)
         is_spread = stands_for_many and entity.is_unique(*names)
         self._loads[table.name, target, direction].add(
@@ -164,7 +185,7 @@ class Prediction:
 
 
 def _caller_groups(pattern: AccessPattern, among: list[SampleItem]) -> list[list[SampleItem]]:
-    """The items of each of the commonest `given` values, and then the others in groups with similar numbers."""
+    """Return the items of each of the commonest callers, and then the other items in groups of similar size."""
     by_value = defaultdict(list)
     for each in among:
         if each.entity is among[0].entity or not pattern.given:
@@ -176,6 +197,7 @@ def _caller_groups(pattern: AccessPattern, among: list[SampleItem]) -> list[list
 
 
 def _spaced(elements: Sequence[_Element], most: int) -> list[_Element]:
+    """Return up to `most` evenly spaced elements."""
     count = min(most, len(elements))
     return [elements[place * len(elements) // count] for place in range(count)]
 
@@ -186,10 +208,14 @@ def _mean(runs: Sequence[Units], weights: Sequence[int] | None = None) -> Units:
 
 
 def _condition_text(plan: AccessPlan) -> str:
+    """Describe the plan's key condition and filter for the report."""
+
     def text(comparisons: Comparisons) -> str:
         return " and ".join(
             f"{name} {each.operator} {' and '.join(map(plain_text, each.values))}" for name, each in comparisons.items()
         ).replace("\U0010ffff", "~")
 
-    has_filter = plan.filter and plan.operation in ("Query", "Scan")
-    return ", ".join(filter(None, (text(plan.requests[0]), f"filter {text(plan.filter)}" if has_filter else "")))
+    parts = [text(plan.requests[0])]
+    if plan.filter and plan.operation in ("Query", "Scan"):
+        parts.append(f"filter {text(plan.filter)}")
+    return ", ".join(filter(None, parts))

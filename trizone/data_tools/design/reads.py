@@ -1,4 +1,8 @@
-"""Plans a read pattern, and follows the plan through the pages of a sample or of a cluster."""
+"""Plans the requests for a design's read pattern, and executes the plan on the sample items or on a cluster.
+
+A *run* is one execution of a pattern, by a caller who knows the values of its `given` attributes. `bound` turns these
+into the comparisons that are *wanted*, `plan_on` splits those into key conditions and a filter, and `follow` reads.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,7 @@ BY_VALUE: Final = cmp_to_key(_order)
 
 
 class AccessPlan(msgspec.Struct, frozen=True):
-    """How one run of a pattern reads. `requests` has the key condition of each shard; a Scan's is empty."""
+    """The plan for one run of a pattern. `requests` has the key condition of each shard; a Scan's is empty."""
 
     pattern: AccessPattern
     table: Table
@@ -41,7 +45,7 @@ class AccessPlan(msgspec.Struct, frozen=True):
     fixed: set[str]
     """The attributes whose values the key conditions fix."""
     ranged: set[str]
-    """Those of which they take a range."""
+    """The attributes that the key conditions limit to a range."""
     filter: Comparisons
     is_sorted: bool
     """The items arrive in the order that the pattern asks for."""
@@ -60,7 +64,7 @@ class AccessPlan(msgspec.Struct, frozen=True):
 
     @property
     def operation(self) -> str:
-        """The API's name."""
+        """The DynamoDB operation that the plan uses."""
         if not (request := self.requests[0]):
             return "Scan"
         if self.index or len(equalities(request)) < len(self.table.keys.attributes):
@@ -79,7 +83,7 @@ class AccessPlan(msgspec.Struct, frozen=True):
         return bool(self.pattern.given) and self.fixed.isdisjoint(self.pattern.given)
 
     def wants(self, item: SampleItem) -> bool:
-        """Whether the application asks for this item."""
+        """Return whether the application asks for this item."""
         return any(item.entity is each for each in self.pattern.entities) and all_hold(self.wanted, item.values)
 
 
@@ -93,7 +97,7 @@ class ReadPage(NamedTuple):
 
 
 class Reading(NamedTuple):
-    """One run of a plan. `items` are those that the application keeps."""
+    """The result of one run of a plan. `items` are those that the application keeps."""
 
     items: list[SampleItem]
     scanned: int
@@ -105,21 +109,21 @@ class PageSource(Protocol):
     """Answers a plan's requests."""
 
     def page(self, plan: AccessPlan, request: Comparisons, start: Any) -> ReadPage:
-        """A page of Query or Scan; `start` is None or the `next` of the one before."""
+        """Return a page of Query or Scan; `start` is None or the `next` of the one before."""
 
     def get(self, plan: AccessPlan, keys: list[Item]) -> ReadPage:
-        """Items of the table, in one request."""
+        """Read the table's items with these keys, in one request."""
 
 
 def candidates(sample: Sample, pattern: AccessPattern) -> list[SampleItem]:
-    """The items that any run of the pattern may ask for."""
+    """Return the items that any run of the pattern may ask for."""
     needed = {*pattern.given, *filter(None, (pattern.range, pattern.order_by))}
     items = (each for entity in pattern.entities for each in sample.items[entity.name])
     return [each for each in items if needed <= each.values.keys() and all_hold(pattern.where, each.values)]
 
 
 def bound(pattern: AccessPattern, example: SampleItem, among: list[SampleItem]) -> Comparisons:
-    """What a caller asks for who knows the example's `given` attributes. A range covers half of the items."""
+    """Return the comparisons of a run with the example's `given` values. A range covers the middle half of items."""
     wanted = pattern.where | {name: equal_to(example.values[name]) for name in pattern.given}
     if pattern.range:
         values = sorted((each.values[pattern.range] for each in among if all_hold(wanted, each.values)), key=BY_VALUE)
@@ -128,12 +132,13 @@ def bound(pattern: AccessPattern, example: SampleItem, among: list[SampleItem]) 
 
 
 def plan_on(sample: Sample, pattern: AccessPattern, target: str, wanted: Comparisons) -> AccessPlan:
-    """The best use of the table or of one index."""
+    """Return the best plan on `target`, an index or `TABLE`. It is a Scan if no key condition applies."""
     table = sample.design.tables[pattern.table]
     index = indexes_of(table).get(target)
     keys = (index or table).keys
     conditions = key_conditions(pattern.entities, keys, wanted)
     requests, used, order = conditions or ([{}], set(), set())
+    # A sparse index needs no filter for a comparison that all its items meet.
     used = used | {
         name for name in wanted if all(each.implies(keys.attributes, name, wanted[name]) for each in pattern.entities)
     }
@@ -142,16 +147,21 @@ def plan_on(sample: Sample, pattern: AccessPattern, target: str, wanted: Compari
     projected = projected_names(table, index) if index else None
     is_whole = equalities(requests[0]).keys() >= set(table.keys.attributes)
     is_sorted = not pattern.order_by or pattern.order_by in order or is_whole
-    needed = {*(pattern.attributes or set().union(*stored)), *rest, *([] if is_sorted else [pattern.order_by])}
-    fetches = projected is not None and not needed & set().union(*stored) <= projected
+
+    all_stored = {name for names in stored for name in names}
+    needed = set(pattern.attributes or all_stored)
+    needed.update(rest)
+    if not is_sorted:
+        needed.add(pattern.order_by)
+    fetches = projected is not None and not projected.issuperset(needed & all_stored)
+
     hidden = set(keys.attributes if conditions else ())  # a Query's filter cannot name its keys
     if projected is not None:
         hidden |= rest.keys() - projected
     filter_ = {name: each for name, each in rest.items() if name not in hidden}
     fixed = used & equalities(wanted).keys()
-    return AccessPlan(
-        pattern, table, index, wanted, requests, fixed, order & wanted.keys() - fixed, filter_, is_sorted, fetches
-    )
+    ranged = order & (wanted.keys() - fixed)
+    return AccessPlan(pattern, table, index, wanted, requests, fixed, ranged, filter_, is_sorted, fetches)
 
 
 def follow(plan: AccessPlan, source: PageSource) -> Reading:
@@ -175,6 +185,7 @@ def follow(plan: AccessPlan, source: PageSource) -> Reading:
 
 
 def _pages(plan: AccessPlan, source: PageSource) -> Iterator[ReadPage]:
+    """Yield the pages of each request, until it ends or has found `plan.limit` wanted items."""
     if plan.operation == "TransactGetItems":
         yield source.get(plan, list(map(equalities, plan.requests)))
         return
@@ -182,65 +193,81 @@ def _pages(plan: AccessPlan, source: PageSource) -> Iterator[ReadPage]:
         if plan.operation == "GetItem":
             yield source.get(plan, [equalities(request)])
             continue
-        start, found = None, 0
+        start = None
+        found = 0
         while True:
-            yield (page := source.page(plan, request, start))
-            start, found = page.next, found + sum(map(plan.wants, page.items))
+            page = source.page(plan, request, start)
+            yield page
+            start = page.next
+            found += sum(map(plan.wants, page.items))
             if start is None or 0 < plan.limit <= found:
                 break
 
 
 def equalities(request: Comparisons) -> dict[str, AttributeValue]:
-    """The values that a key condition fixes."""
+    """Return the values that a key condition fixes."""
     return {name: each.values[0] for name, each in request.items() if each.operator == "="}
 
 
 def selected(sample: Sample, plan: AccessPlan, request: Comparisons) -> list[SampleItem]:
-    """The items that meet a key condition, in the order in which they are read."""
+    """Return the items that meet a key condition, in the order in which they are read."""
     collections = sample.collections(plan.table.name, plan.target)
     if not request:
         return [each for collection in collections.values() for each in collection]
     collection = collections.get(index_partition_hash((plan.index or plan.table).keys, equalities(request)), ())
-    return [each for each in collection if all_hold(request, each.item)][:: -1 if plan.pattern.descending else 1]
+    items = [each for each in collection if all_hold(request, each.item)]
+    if plan.pattern.descending:
+        items.reverse()
+    return items
 
 
 def _ends_range(plan: AccessPlan, request: Comparisons, item: SampleItem) -> bool:
-    """Whether the item has a key condition's last value. In a table no other can follow, so no page does."""
-    if plan.index or not plan.table.keys.range or (name := plan.table.keys.range[0]) not in request:
+    """Return whether the item has a key condition's last value. In a table no other can follow, so no page does."""
+    if plan.index or not plan.table.keys.range:
         return False
-    inclusive, end = ((">=", "begins_with"), 0) if plan.pattern.descending else (("<=",), -1)
-    return request[name].operator in ("between", *inclusive) and request[name].values[end] == item.item[name]
+    name = plan.table.keys.range[0]
+    if name not in request:
+        return False
+    comparison = request[name]
+    if plan.pattern.descending:
+        return comparison.operator in ("between", ">=", "begins_with") and comparison.values[0] == item.item[name]
+    return comparison.operator in ("between", "<=") and comparison.values[-1] == item.item[name]
 
 
 class SamplePages:
-    """Predicts a cluster's responses."""
+    """The `PageSource` that predicts a cluster's responses from the sample."""
 
     def __init__(self, sample: Sample) -> None:
         self._sample = sample
         self._selected: list[SampleItem] = []
 
     def page(self, plan: AccessPlan, request: Comparisons, start: Any) -> ReadPage:
-        """A page ends at its limit, or with the item that takes it past 1 MB."""
+        """Return the page from position `start` on. It ends at its limit, or with the item that takes it past 1 MB."""
         if start is None:
             self._selected = selected(self._sample, plan, request)
-        items, size, fetched = [], 0, 0
-        is_full, start = False, start or 0
+            start = 0
+        items = []
+        size = 0
+        fetched = 0  # the read units of a local index's fetches from the table
+        is_full = False
         while not is_full and start < len(self._selected):
-            items.append(item := self._selected[start])
+            item = self._selected[start]
+            items.append(item)
             size += item.entries[plan.target].size
             if plan.fetches and not plan.is_global:
                 fetched += int(read_units(item.entries[TABLE].size, consistent=True))
-            is_full, start = size + fetched * READ_UNIT_SIZE > PAGE_BYTES_MAX or len(items) == plan.limit, start + 1
+            is_full = size + fetched * READ_UNIT_SIZE > PAGE_BYTES_MAX or len(items) == plan.limit
+            start += 1
         cost = page_cost(size, fetched, plan.table, plan.index, consistent=plan.pattern.consistent)
         units = {TABLE: cost.table, **cost.local_indexes, **cost.global_indexes}
         passed = [each for each in items if all_hold(plan.filter, each.item)]
-        return ReadPage(
-            passed, len(items), units, start if is_full and not _ends_range(plan, request, items[-1]) else None
-        )
+        has_next = is_full and not _ends_range(plan, request, items[-1])
+        return ReadPage(passed, len(items), units, start if has_next else None)
 
     def get(self, plan: AccessPlan, keys: list[Item]) -> ReadPage:
-        """Each key is rounded up by itself, and costs even without an item."""
-        table, pattern = plan.table, plan.pattern
+        """Return the items with these keys. Each key's units are rounded up, and charged even without an item."""
+        table = plan.table
+        pattern = plan.pattern
         found = [self._sample.stored[table.name].get(row_key(table.keys, table.attribute_types, key)) for key in keys]
         sizes = (each.entries[TABLE].size if each else 0 for each in found)
         costs = (item_cost(size, consistent=pattern.consistent, transactional=pattern.transaction) for size in sizes)

@@ -1,4 +1,8 @@
-"""Says why a pattern of a design fails or reads badly, and what would serve it."""
+"""Explains why an access pattern of a design fails or reads inefficiently, and suggests a remedy.
+
+`prediction` runs each pattern on sample items, and asks these functions to judge it. Throughout, `among` holds all
+sample items that the pattern may ask for.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ _LOCAL_INDEX: Final = "It must be created with the table, and limits each partit
 
 
 def write_problem(sample: Sample, pattern: AccessPattern) -> Problem | None:
-    """Why the write cannot work."""
+    """Return why the write cannot work, or None if it can."""
     entity = pattern.entities[0]
     items = list(sample.new_items(entity)) if pattern.action == "put" else candidates(sample, pattern)
     if not items:
@@ -33,7 +37,7 @@ def write_problem(sample: Sample, pattern: AccessPattern) -> Problem | None:
 
 
 def wrong_key(plan: AccessPlan) -> str:
-    """Why a key condition is invalid; empty if all are valid."""
+    """Return why a key condition is invalid, or "" if all are valid."""
     for name, comparison in plan.requests[0].items():
         kind = plan.table.attribute_types[name]
         if not all(value.get(kind) for value in comparison.values):
@@ -42,7 +46,7 @@ def wrong_key(plan: AccessPlan) -> str:
 
 
 def refusal(plan: AccessPlan, among: Sequence[SampleItem]) -> Problem | None:
-    """Why the plan's table or index cannot serve its pattern, which may ask for any of these items."""
+    """Return why the plan's table or index cannot serve its pattern, or None if it can."""
     pattern = plan.pattern
     if left_out := sum(plan.target not in each.entries for each in among):
         keys = ", ".join((plan.index or plan.table).keys.attributes)
@@ -69,16 +73,22 @@ def judged(
     alternatives: Sequence[AccessPlan],
     among: Sequence[SampleItem],
 ) -> PatternUse:
-    """`use` with its failure and remedy, if it has any."""
-    plan, pattern = reads[0][0], reads[0][0].pattern
+    """Return `use` with the failure and the remedy of a read pattern, if it has any.
+
+    `reads` are the pattern's runs on the chosen table or index, and `alternatives` has a plan on each possible one.
+    """
+    plan, _ = reads[0]
+    pattern = plan.pattern
     is_sparse = any(plan.target not in each.entries for each in sample.stored[pattern.table].values())
+    # A Scan is the right way to list all of a sparse index.
     is_sparse_list = is_sparse and not pattern.given and use.items_read == use.items_returned
-    is_blind = plan.ignores_caller and use.items_read > use.items_returned
-    if is_blind or (plan.operation == "Scan" and not is_sparse_list):
-        for other in alternatives if pattern.consistent and not pattern.transaction else ():
-            has_all_items = all(other.target in each.entries for each in among)
-            if other.operation == "Query" and other.is_global and has_all_items:  # only the consistency rules it out
-                return use.failed(*_strong_read_of(other))
+    reads_other_callers = plan.ignores_caller and use.items_read > use.items_returned
+    if reads_other_callers or (plan.operation == "Scan" and not is_sparse_list):
+        if pattern.consistent and not pattern.transaction:
+            for other in alternatives:
+                has_all_items = all(other.target in each.entries for each in among)
+                if other.operation == "Query" and other.is_global and has_all_items:  # only consistency rules it out
+                    return use.failed(*_strong_read_of(other))
         use = use.having(remedy=_index_for(sample, plan))
         if plan.wanted and not pattern.scan:
             how = "needs a Scan" if plan.operation == "Scan" else "reads the items of all callers"
@@ -90,10 +100,12 @@ def judged(
 
 
 def _wrong_result(sample: Sample, plan: AccessPlan, reading: Reading, among: Sequence[SampleItem]) -> Problem | None:
-    """How a run's items differ from those that the application asks for."""
-    pattern, found = plan.pattern, len(reading.items)
+    """Return how a run's items differ from those that the application asks for."""
+    pattern = plan.pattern
+    found = len(reading.items)
     wanted = [each for each in among if plan.wants(each)]
-    if found < (expected := min(len(wanted), pattern.limit or len(wanted))):
+    expected = min(len(wanted), pattern.limit or len(wanted))
+    if found < expected:
         is_lost = any(map(sample.is_overwritten, wanted))
         remedy = UNIQUE_KEY_OR_IDENTITY if is_lost else "Give the parts of the keys separators and fixed widths."
         return f"It finds {found:,} of its items instead of {expected:,}.", remedy
@@ -107,7 +119,7 @@ def _wrong_result(sample: Sample, plan: AccessPlan, reading: Reading, among: Seq
 
 
 def read_findings(plan: AccessPlan) -> Iterator[DesignFinding]:
-    """Work that the key leaves to the application or to a second read."""
+    """Yield warnings if the application must sort the items, or if they must be fetched from the table."""
     pattern = plan.pattern
     if not plan.is_sorted and plan.operation != "Scan":
         remedy = f"Add a global index with the same partition key and the sort key {pattern.order_by}."
@@ -122,7 +134,7 @@ def read_findings(plan: AccessPlan) -> Iterator[DesignFinding]:
 
 
 def scan_remedy(equal: Sequence[str], sort: str = "") -> str:
-    """For a Scan that fixes the attributes `equal`, and wants a range or the order of `sort`."""
+    """Return the remedy for a Scan that fixes the attributes `equal`, and wants a range or the order of `sort`."""
     ending = f" and the sort key {sort}." if sort else "."
     if equal:
         return f"Add a global index with the partition key {' and '.join(equal)}{ending}"
@@ -133,7 +145,7 @@ def scan_remedy(equal: Sequence[str], sort: str = "") -> str:
 
 
 def _index_for(sample: Sample, plan: AccessPlan) -> str:
-    """The index that would replace a Scan, and whether it would be hot."""
+    """Suggest the index that would replace a Scan, and say whether it would be hot."""
     equal = [name for name, each in plan.wanted.items() if each.operator == "="]
     sort = next((name for name in plan.wanted if name not in equal), plan.pattern.order_by)
     remedy = scan_remedy(equal, sort)
@@ -148,7 +160,8 @@ def _index_for(sample: Sample, plan: AccessPlan) -> str:
                     units = write_units(0, each.entries[TABLE].size) * put.per_second / len(items)
                     loads.add(each.key, key_text(equal, each.values), units)
     load = loads.load(plan.table.name, TABLE, "Write")
-    if load.keys and (key := load.keys[0]).units > load.limit:
+    if load.keys and load.keys[0].units > load.limit:
+        key = load.keys[0]
         remedy += (
             f" It would be hot, at {figure(key.units)} write units a second for {key.key}: make it sparse or sharded."
         )

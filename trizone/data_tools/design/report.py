@@ -14,7 +14,10 @@ from trizone.data_tools.design.usage import DesignFinding, DesignUsage, FindingK
 
 
 class CostShare(msgspec.Struct, frozen=True):
-    """A table without its indexes, or one index. Units are per second, and shares are of the table with all indexes."""
+    """The cost of a table without its indexes, or of one index.
+
+    Units are per second. The shares are relative to the table with all its indexes.
+    """
 
     table: str
     index: str
@@ -27,7 +30,7 @@ class CostShare(msgspec.Struct, frozen=True):
 
 
 class PatternLoad(msgspec.Struct, frozen=True):
-    """A pattern under load. `causes` name the owners of the limits that throttled it."""
+    """A pattern's outcome in a load test. `causes` name the owners of the limits that throttled it."""
 
     name: str
     runs: int
@@ -45,7 +48,7 @@ class LoadResult(msgspec.Struct, frozen=True):
 
 
 class DesignReport(msgspec.Struct, frozen=True):
-    """What `--json` prints."""
+    """The whole report, as `trizone design check --json` prints it."""
 
     patterns: list[PatternUse]
     loads: list[PartitionLoad]
@@ -64,27 +67,33 @@ class DesignReport(msgspec.Struct, frozen=True):
 
 
 def report_of(usage: DesignUsage, prices: Prices, utilization: float) -> DesignReport:
-    """Adds costs and warnings."""
+    """Return the report on this usage. `utilization` is the average load as a share of the patterns' rates."""
     costs: list[CostShare] = []
     found = [*usage.findings, *(findings.hot_partition(each) for each in usage.loads if each.is_hot)]
     found += (finding for each in usage.patterns for finding in findings.wasteful_read(each))
     for use in usage.tables:
-        costs += (shares := _shares(usage.patterns, use, prices, utilization))
-        found += (*_costly_indexes(use, shares), *findings.short_capacity(usage.patterns, use))
+        shares = _shares(usage.patterns, use, prices, utilization)
+        costs += shares
+        found += _costly_indexes(use, shares)
+        found += findings.short_capacity(usage.patterns, use)
     found.sort(key=lambda each: get_args(FindingKind).index(each.kind))
     bill = sum((each.bill for each in costs), Bill())
     return DesignReport(usage.patterns, usage.loads, costs, bill, bill.break_even, utilization, prices, found)
 
 
 def _shares(patterns: list[PatternUse], use: TableUse, prices: Prices, utilization: float) -> list[CostShare]:
-    table, parts = use.table, []
+    """Return the cost of the table itself, and then that of each index."""
+    table = use.table
+    parts = []
     for target in (TABLE, *indexes_of(table)):
-        reads, writes = (findings.rate_of(patterns, use, target, direction) for direction in ("Read", "Write"))
+        reads = findings.rate_of(patterns, use, target, "Read")
+        writes = findings.rate_of(patterns, use, target, "Write")
         size = billed_size(use.sizes.get(target, 0), use.items.get(target, 0))
         billed = BilledUse(reads, writes, utilization, size, table.table_class == "STANDARD_INFREQUENT_ACCESS")
         parts.append(CostShare(table.name, target, reads, writes, size, bill_of(billed, prices)))
     readers = [each for each in patterns if each.table == table.name and each.read_units]
-    cost, queries = sum(map(_dollars, parts)), sum(each.per_second for each in readers)
+    cost = sum(map(_dollars, parts))
+    queries = sum(each.per_second for each in readers)
     return [
         msgspec.structs.replace(
             part,
@@ -96,7 +105,7 @@ def _shares(patterns: list[PatternUse], use: TableUse, prices: Prices, utilizati
 
 
 def _costly_indexes(use: TableUse, shares: list[CostShare]) -> Iterator[DesignFinding]:
-    """An index that serves reads and takes no writes is worth its cost."""
+    """Yield warnings of costly indexes. One that serves reads and takes no writes is worth its cost."""
     own = _dollars(shares[0])
     for index, share in zip(indexes_of(use.table).values(), shares[1:], strict=True):
         if own and (share.write_units or (share.size and not share.query_share)):

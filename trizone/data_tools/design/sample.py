@@ -1,4 +1,8 @@
-"""The items that stand for a design's tables. A design always gives the same ones."""
+"""Generates the sample: the items that represent a design's tables in production. It is deterministic.
+
+Each entity (a kind of item) has rules for its attributes, items that are *given* in the design file, or both. To make
+an item, the independent values are *drawn* first. It is then *completed* with derived attributes and index entries.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +23,14 @@ from trizone.dynamo.keys import HASH_SIZE, row_key, validate_index_keys, validat
 from trizone.dynamo.table import Index, KeySchema, Table, Throughput
 from trizone.dynamo.values import Item, dump
 
+_ENTITY_ITEMS_MIN: Final = 8
 ENTITY_ITEMS_MAX: Final = 1_500
 ITEMS_MAX: Final = 15_000
 BYTES_MAX: Final = 16 << 20
-"""Of all generated items of a design, as far as `PROBES` items of each entity tell."""
+"""The budget for all generated items of a design, estimated from `PROBES` items of each entity."""
 PROBES: Final = 20
 ALL_BYTES_MAX: Final = 256 << 20
+"""The hard limit on the sample with its index entries."""
 TABLE: Final = ""
 """Stands for the table itself among the names of its indexes."""
 
@@ -41,7 +47,7 @@ class SampleItem(msgspec.Struct, frozen=True, eq=False):
     """All attributes, also those that are not stored."""
     item: Item
     entries: dict[str, IndexEntry]
-    """In the `TABLE`, and in each index that holds it."""
+    """The item's entry in the `TABLE`, and in each index that holds it."""
 
     @property
     def key(self) -> bytes:
@@ -50,12 +56,12 @@ class SampleItem(msgspec.Struct, frozen=True, eq=False):
 
 
 def indexes_of(table: Table) -> dict[str, Index]:
-    """Local and global ones, by name."""
+    """Return the local and global indexes, by name."""
     return {index.name: index for index in table.local_indexes + table.global_indexes}
 
 
 class KeySpace(NamedTuple):
-    """What has partitions of its own: a table with its local indexes, or one global index."""
+    """A set of partitions: a table with its local indexes, or one global index."""
 
     name: str
     """The global index's name, or `TABLE`."""
@@ -81,7 +87,7 @@ def key_spaces(table: Table) -> list[KeySpace]:
 
 
 class Sample:
-    """The constructor and the methods that make items raise DesignError for an item that its table would refuse."""
+    """The sample items of a design. Making an item that its table would refuse raises DesignError."""
 
     def __init__(self, design: Design) -> None:
         self.design = design
@@ -93,15 +99,15 @@ class Sample:
         self._bytes = 0
         self._first_batches: dict[str, list[SampleItem]] = {}
         self.items = {name: self._stored_items(entity) for name, entity in design.entities.items()}
-        """By entity, with those that a later item of the same key overwrites."""
+        """The items by entity, including those that a later item of the same key overwrites."""
         self.stored: dict[str, dict[bytes, SampleItem]] = {name: {} for name in design.tables}
-        """By table and row key."""
+        """The items that are not overwritten, by table and row key."""
         for name, items in self.items.items():
             self.stored[design.entities[name].table] |= {each.key: each for each in items}
         self._collections: dict[tuple[str, str], dict[bytes, list[SampleItem]]] = {}
 
     def collections(self, table: str, index: str) -> dict[bytes, list[SampleItem]]:
-        """The stored items by the hash of their partition key in the index, all in the index's order."""
+        """Return the stored items by the hash of their partition key in the index, all in the index's order."""
         if (table, index) not in self._collections:
             found = self._collections[table, index] = defaultdict(list)
             held = (each for each in self.stored[table].values() if index in each.entries)
@@ -110,7 +116,10 @@ class Sample:
         return self._collections[table, index]
 
     def new_items(self, entity: Entity, first: int = 1, written_s: float = 0.0) -> Iterator[SampleItem]:
-        """A batch that is written at one time, numbered from `first`. Given items serve only if nothing else does."""
+        """Return a batch of items to put, numbered from `first`, and written `written_s` after the design's time.
+
+        An entity that cannot generate items returns its given ones.
+        """
         if not self.is_generated(entity):
             return iter(self.items[entity.name])
         size = self._sizes[entity.name]
@@ -122,7 +131,7 @@ class Sample:
         return iter(self._first_batches[entity.name])
 
     def changed(self, before: SampleItem, changes: Item) -> SampleItem:
-        """The item with other values, and with the attributes that follow from them."""
+        """Return the item with other values, and with the attributes that follow from them."""
         return self._completed(before.entity, before.drawn | changes, before.shares)
 
     def is_overwritten(self, item: SampleItem) -> bool:
@@ -130,22 +139,25 @@ class Sample:
         return self.stored[item.entity.table][item.key] is not item
 
     def is_generated(self, entity: Entity) -> bool:
-        """Whether the entity says how to make more items than the given ones."""
+        """Return whether the entity has rules for its whole key, and so can make more items than the given ones."""
         keys = self.design.tables[entity.table].keys.attributes
         return {*keys, *entity.roots(*keys)} <= entity.attributes.keys()
 
     def weight(self, entity: Entity) -> float:
-        """The items in production for each one in the sample."""
+        """Return how many items in production each sample item of the entity represents."""
         is_whole = entity.count <= max(len(entity.items), self._sizes[entity.name])
         return 1.0 if is_whole else entity.count / len(self.items[entity.name])
 
     def _size_of(self, entity: Entity) -> int:
+        """Return how many items of the entity the sample has room for."""
         if not self.is_generated(entity):
             return len(entity.items)
         size = max(_bytes_of(self._drawn(entity, place, PROBES, 1, 0.0)) for place in range(PROBES))
-        return max(8, min(ENTITY_ITEMS_MAX, min(ITEMS_MAX, BYTES_MAX // size) // len(self.design.entities)))
+        per_entity = min(ITEMS_MAX, BYTES_MAX // size) // len(self.design.entities)
+        return max(_ENTITY_ITEMS_MIN, min(ENTITY_ITEMS_MAX, per_entity))
 
     def _stored_items(self, entity: Entity) -> list[SampleItem]:
+        """Make the entity's existing items. Of those with the same identity, only the first is kept."""
         size = max(len(entity.items), min(entity.count, self._sizes[entity.name]))
         items: dict[bytes | int, SampleItem] = {}
         for place in range(size):
@@ -159,9 +171,12 @@ class Sample:
         return list(items.values())
 
     def _drawn(self, entity: Entity, place: int, size: int, first: int, written_s: float | None) -> SampleItem:
-        drawn, shares = {}, {}
+        """Make the item at position `place` in a batch of `size`. `written_s` is None for an existing item."""
+        drawn = {}
+        shares = {}
         for name, rule in entity.attributes.items():
-            if isinstance(distribution := rule.distribution, ComputedShard):
+            distribution = rule.distribution
+            if isinstance(distribution, ComputedShard):
                 shares[name] = 1 / distribution.shards
             elif not isinstance(distribution, ValueTemplate):
                 draw = Draw(
@@ -179,6 +194,7 @@ class Sample:
         return self._completed(entity, drawn | copied, shares)
 
     def _completed(self, entity: Entity, drawn: Item, shares: dict[str, float], number: int = 0) -> SampleItem:
+        """Build and validate the item with these drawn values. `number` identifies a given item in an error."""
         table = self.design.tables[entity.table]
         try:
             values = _values(entity, drawn)
@@ -186,12 +202,15 @@ class Sample:
             item = {name: value for name, value in values.items() if name not in hidden}
             validate_item_key(table, item)
             validate_index_keys(table, item)
-            check_put_size(table, item, size := item_size(item))
+            size = item_size(item)
+            check_put_size(table, item, size)
         except ApiError as error:
-            which, path = (f"Item {number}", ("items",)) if number else ("An item", ())
+            which = f"Item {number}" if number else "An item"
+            path = ["items"] if number else []
             sentence = f"{which} of {entity.name} does not fit the table {table.name}: {error.message.rstrip('.')}."
             raise DesignError(sentence, ("entities", entity.name, *path)) from None
-        key, body = row_key(table.keys, table.attribute_types, item), dump(item)
+        key = row_key(table.keys, table.attribute_types, item)
+        body = dump(item)
         entries = {TABLE: IndexEntry(key, body, size)}
         for projection in self._projections[table.name]:
             if (entry := projection.entry(key, item, body, size)) is not None:
@@ -204,6 +223,7 @@ def _bytes_of(item: SampleItem) -> int:
 
 
 def _values(entity: Entity, drawn: Item) -> Item:
+    """Return the drawn and the derived values, without those whose `when` does not hold."""
     values = {name: value for name, value in drawn.items() if name not in entity.attributes}
     for name, attribute in entity.attributes.items():
         if attribute.when and not all_hold(attribute.when, values):
@@ -220,6 +240,6 @@ def _values(entity: Entity, drawn: Item) -> Item:
 
 @lru_cache(maxsize=256)
 def _quantiles(seed: str, size: int) -> list[float]:
-    """Evenly spaced, in an order that is independent of any other seed's."""
+    """Return `size` evenly spaced quantiles, in an order that is independent of any other seed's."""
     places = sorted(range(size), key=lambda place: blake2b(f"{place}/{seed}".encode(), digest_size=8).digest())
     return [(place + 0.5) / size for place in places]

@@ -1,4 +1,7 @@
-"""How an application uses its tables, whether a design predicts it or a cluster has seen it."""
+"""The types that describe how an application uses its tables.
+
+They are predicted from a design file or observed on a cluster, and `report` derives costs and warnings from them.
+"""
 
 from __future__ import annotations
 
@@ -21,9 +24,10 @@ PARTITIONS: Final = 8
 KEYS_SHOWN: Final = 3
 KEY_TEXT_MAX: Final = 80
 _STARTS: Final = [low for low, _ in split_hashes(PARTITIONS)]
+"""The lowest hash of each partition."""
 
 Units: TypeAlias = dict[str, float]
-"""By the name of the index; "" is the table."""
+"""Capacity units by the name of the index; "" is the table."""
 FindingKind: TypeAlias = Literal["unique", "hot", "scan", "filter", "order", "fetch", "index", "growth", "capacity"]
 
 
@@ -55,14 +59,14 @@ class PatternUse(msgspec.Struct, frozen=True):
     """The figures were extrapolated from a sample."""
     failure: str = ""
     remedy: str = ""
-    """For the failure, or for a Scan."""
+    """Advice on how to avoid the failure, or a Scan."""
 
     def having(self, **members: Any) -> PatternUse:
-        """A copy with other members."""
+        """Return a copy with these members replaced."""
         return msgspec.structs.replace(self, **members)
 
     def failed(self, failure: str, remedy: str) -> PatternUse:
-        """A copy that has failed."""
+        """Return a copy that is marked as failed."""
         return self.having(failure=failure, remedy=remedy)
 
 
@@ -84,7 +88,7 @@ class PartitionLoad(msgspec.Struct, frozen=True):
 
     @property
     def limit(self) -> float:
-        """Of one partition."""
+        """The units per second that one partition allows."""
         return ThrottlingPolicy().partition_limit(self.direction).rate
 
     @property
@@ -102,16 +106,15 @@ class LoadCounter:
         self._keys: dict[str, float] = defaultdict(float)
 
     def add(self, row_key: bytes, key: str | None, units: float) -> None:
-        """`key` is None where the row stands for many keys."""
+        """Add units to the row's partition and to its key. `key` is None where the row stands for many keys."""
         self._partitions[bisect(_STARTS, row_key[:HASH_SIZE]) - 1] += units
         if key is not None:
             self._keys[key] += units
 
     def load(self, table: str, index: str, direction: Direction) -> PartitionLoad:
-        """The sums."""
-        keys = [
-            KeyLoad(key, round(self._keys[key], 6)) for key in nlargest(KEYS_SHOWN, self._keys, self._keys.__getitem__)
-        ]
+        """Return the sums of all partitions and of the busiest keys."""
+        busiest = nlargest(KEYS_SHOWN, self._keys, key=self._keys.__getitem__)
+        keys = [KeyLoad(key, round(self._keys[key], 6)) for key in busiest]
         return PartitionLoad(table, index, direction, [round(each, 6) for each in self._partitions], keys)
 
 
@@ -124,7 +127,7 @@ class TableUse(msgspec.Struct, frozen=True):
 
 
 class DesignUsage(msgspec.Struct, frozen=True):
-    """`findings` are those that do not follow from the other members."""
+    """The usage of all tables. `findings` has only the warnings that do not follow from the other members."""
 
     tables: list[TableUse]
     patterns: list[PatternUse]
@@ -133,7 +136,7 @@ class DesignUsage(msgspec.Struct, frozen=True):
 
 
 def key_text(names: Sequence[str], item: Item) -> str:
-    """Such as `storeId = "S01"`."""
+    """Format these attributes of an item, as in `storeId = "S01"`."""
     texts = {name: plain_text(item[name]) for name in names}
     return ", ".join(
         f"{name} = {text if len(text) <= KEY_TEXT_MAX else text[:KEY_TEXT_MAX] + '...'}" for name, text in texts.items()
@@ -141,5 +144,7 @@ def key_text(names: Sequence[str], item: Item) -> str:
 
 
 def figure(value: float) -> str:
-    """A count or rate for people: 1,500, 2.5 or 0.003."""
-    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}" if value >= 0.001 else "0"
+    """Format a count or rate for people: 1,500, 2.5 or 0.003."""
+    if value >= 100:
+        return f"{value:,.0f}"
+    return f"{value:.3g}" if value >= 0.001 else "0"

@@ -1,4 +1,4 @@
-"""The changes that a write pattern makes, and their units."""
+"""Predicts how a design's write pattern changes the sample items, and how many capacity units that takes."""
 
 from __future__ import annotations
 
@@ -14,6 +14,9 @@ from trizone.dynamo.values import AttributeValue, equal
 
 OPERATIONS: Final = {"put": "PutItem", "update": "UpdateItem", "delete": "DeleteItem"}
 _ELEMENT: Final[AttributeValue] = {"S": "x" * 20}
+"""The value to write if the sample has no example."""
+_NEARBY_ITEMS: Final = 50
+"""An update takes its new values from an item within this distance."""
 
 
 class ItemWrite(NamedTuple):
@@ -31,35 +34,41 @@ class ItemWrite(NamedTuple):
 
 
 def operation_of(pattern: AccessPattern) -> str:
-    """The API's name."""
+    """Return the DynamoDB operation that a write pattern uses."""
     return "TransactWriteItems" if pattern.transaction else OPERATIONS[pattern.action]
 
 
 def changes_of(sample: Sample, pattern: AccessPattern, first: int = 1, written_s: float = 0.0) -> list[ItemWrite]:
-    """Equally likely runs of the pattern. The arguments are those of `Sample.new_items`. Raises DesignError."""
+    """Return the writes that the pattern may make, all equally likely. Raises DesignError.
+
+    The items of a put are numbered from `first`, and written at `written_s`, as in `Sample.new_items`.
+    """
     if pattern.action == "put":
         return [ItemWrite(None, each) for each in sample.new_items(pattern.entities[0], first, written_s)]
     items = candidates(sample, pattern)
     if pattern.action == "delete":
         return [ItemWrite(each, None) for each in items]
-    pairs = (
-        (each, dict(_new_values(pattern, each, items[at + 1 : at + 50] or items[:50]))) for at, each in enumerate(items)
-    )
+    updates = []
     try:
-        return [ItemWrite(each, sample.changed(each, values)) for each, values in pairs]
+        for position, item in enumerate(items):
+            nearby = items[position + 1 : position + _NEARBY_ITEMS] or items[:_NEARBY_ITEMS]
+            values = dict(_new_values(pattern, item, nearby))
+            updates.append(ItemWrite(item, sample.changed(item, values)))
     except DesignError as error:
         raise DesignError(str(error), ("patterns", pattern.name, "set" if pattern.changes else "append")) from None
+    return updates
 
 
 def units_of(change: ItemWrite, *, transaction: bool) -> Units:
-    """A transaction doubles only the table's share."""
+    """Return the write units on the table and on each index. A transaction doubles only the table's share."""
     before, after = (each.entries if each else {} for each in change)
     units = {}
     for target in before | after:
         old, new = before.get(target), after.get(target)
         sizes = (old.size if old else 0, new.size if new else 0)
         if target == TABLE:
-            units[target] = (capacity.transactional_write_units if transaction else capacity.write_units)(*sizes)
+            table_units = capacity.transactional_write_units if transaction else capacity.write_units
+            units[target] = table_units(*sizes)
         elif old != new:
             same_key = old is not None and new is not None and old.key == new.key
             units[target] = capacity.index_write_units(*sizes, same_key=same_key, changed=True)
@@ -69,6 +78,7 @@ def units_of(change: ItemWrite, *, transaction: bool) -> Units:
 def _new_values(
     pattern: AccessPattern, item: SampleItem, nearby: list[SampleItem]
 ) -> Iterator[tuple[str, AttributeValue]]:
+    """Yield each attribute that an update changes, with its new value."""
     for name, value in pattern.changes.items():
         yield name, value or _another(item.values.get(name), name, nearby)
     if pattern.append:
@@ -77,7 +87,7 @@ def _new_values(
 
 
 def _another(old: AttributeValue | None, name: str, items: list[SampleItem]) -> AttributeValue:
-    """That of another item if there is one, or else one of the same size."""
+    """Return a value to replace `old`: that of another item if one differs, or else one of the same size."""
     nearby = (each.values[name] for each in items if name in each.values)
     if found := next((each for each in nearby if old is None or not equal(each, old)), None):
         return found

@@ -1,4 +1,8 @@
-"""Turns an observation into the report that `trizone design check` makes of a design."""
+"""Turns observed requests into a report on costs and hot keys, like that of `trizone design check`.
+
+Requests with the same table, operation, index and condition form a *pattern*. Tables that differ only in generated
+names form a *group*, which is reported as one table.
+"""
 
 from __future__ import annotations
 
@@ -34,15 +38,17 @@ from trizone.data_tools.design.usage import (
 from trizone.dynamo.throttling import DIRECTIONS
 
 KEY_ACCESSES_MIN: Final = 5
-"""A key with fewer stands for many keys, so that a scale does not make it hot."""
+"""A key with fewer accesses is taken to represent many keys, so that scaling the rates does not make it hot."""
 COLLECTION_ITEMS_MIN: Final = 10
+"""An item collection counts as growing once it has gained this many items."""
 REMOVED_SHARE_MAX: Final = 0.1
-"""Of the new items of a table that only grows."""
+"""A table counts as growing if its deletes are at most this share of its new items."""
 _PERIOD: Final = re.compile(r"(?<![0-9])20[0-9]{2}[-/]?(0[1-9]|1[0-2])([-/]?[0-3][0-9])?(?![0-9])")
+"""Matches a month or a date. A collection with one in its key stops growing when that period ends."""
 
 
 class Observed(msgspec.Struct, frozen=True):
-    """What a report rests on. `missed` has a sentence for each cause of requests that it lacks."""
+    """The extent of the observation. `missed` has a sentence for each reason why requests were not counted."""
 
     requests: int
     seconds: float
@@ -52,27 +58,35 @@ class Observed(msgspec.Struct, frozen=True):
 
 
 class AdviceReport(DesignReport, frozen=True, kw_only=True):
-    """What `--json` prints."""
+    """The report on observed requests, as `--json` prints it."""
 
     observed: Observed
 
 
 class Advice:
-    """Rates are those of `seconds`, times `scale`. Without `has_real_rates`, nothing is judged by its rate."""
+    """Builds the report on an observation that lasted `seconds`.
+
+    All rates are multiplied by `scale`. Without `has_real_rates`, nothing is judged by its rate.
+    """
 
     def __init__(self, observation: Observation, seconds: float, scale: float, *, has_real_rates: bool) -> None:
-        self._observation, self._seconds, self._scale = observation, seconds, scale
+        self._observation = observation
+        self._seconds = seconds
+        self._scale = scale
         self._has_real_rates = has_real_rates
-        self._factor = scale / seconds
+        self._factor = scale / seconds  # converts an observed sum to a rate per second
         groups = observation.tables.all
         self._tables = dict(zip(groups, _distinct([each.name for each in groups]), strict=True))
+        """The name of each table group in the report."""
         shapes = sorted(observation.patterns, key=lambda each: (self._tables[each.group], *each[1:]))
         names = [f"{each.operation} {findings.subject_of(self._tables[each.group], each.target)}" for each in shapes]
         self._patterns = dict(zip(shapes, _distinct(names), strict=True))
+        """The name of each pattern in the report."""
 
     def report(self, prices: Prices, stored: Mapping[str, TableUse]) -> AdviceReport:
-        """`stored` has the tables that still exist, by name. The others have what the requests added."""
-        seen, patterns = self._observation, list(map(self._pattern, self._patterns))
+        """Return the report. `stored` has the sizes of the tables that still exist, by name."""
+        seen = self._observation
+        patterns = list(map(self._pattern, self._patterns))
         tables = {group: self._table(group, stored) for group in self._tables}
         loads = [load for group, use in tables.items() for load in self._loads(group, use, patterns)]
         found = [each for shape in self._patterns for each in self._write_findings(shape)]
@@ -84,29 +98,42 @@ class Advice:
         return AdviceReport(**asdict(report), observed=observed)
 
     def _table(self, group: TableGroup, stored: Mapping[str, TableUse]) -> TableUse:
+        """Return the group's stored size if it is known, or else the size that the requests have added."""
         added = TableUse(group.table, {TABLE: max(0, group.created - group.removed)}, {TABLE: max(0, group.grown)})
         use = stored.get(group.name, added)  # perhaps of a later table with that name and other keys
-        return replace(use if use.table is group.table else added, table=replace(group.table, name=self._tables[group]))
+        if use.table is not group.table:
+            use = added
+        return replace(use, table=replace(group.table, name=self._tables[group]))
 
     def _pattern(self, shape: PatternShape) -> PatternUse:
+        """Return a pattern's rate, and its means for one run: a request with all its pages."""
         tally = self._observation.patterns[shape]
-        runs, is_scan = max(1, tally.runs), shape.kind == "scan"
+        runs = max(1, tally.runs)
+        is_scan = shape.kind == "scan"
         units = {target: amount / runs for target, amount in sorted(tally.units.items())}
         return PatternUse(
-            *(self._patterns[shape], self._tables[shape.group], "Scan" if is_scan else shape.operation),
-            *(runs * self._factor, shape.target, shape.condition),
-            *(tally.requests / runs, tally.read / runs, tally.returned / runs),
+            name=self._patterns[shape],
+            table=self._tables[shape.group],
+            operation="Scan" if is_scan else shape.operation,
+            per_second=runs * self._factor,
+            index=shape.target,
+            condition=shape.condition,
+            requests=tally.requests / runs,
+            items_read=tally.read / runs,
+            items_returned=tally.returned / runs,
             read_units={} if shape.kind == "write" else units,
             write_units=units if shape.kind == "write" else {},
             remedy=_scan_remedy(shape, tally) if is_scan else "",
         )
 
     def _loads(self, group: TableGroup, use: TableUse, patterns: list[PatternUse]) -> Iterator[PartitionLoad]:
-        """The load that no busy key accounts for is spread evenly."""
+        """Yield the loads of the table and its global indexes. Load that no busy key accounts for is spread evenly."""
         for space, direction in product(key_spaces(use.table), DIRECTIONS):
-            if not (total := sum(findings.rate_of(patterns, use, each, direction) for each in space.targets)):
+            total = sum(findings.rate_of(patterns, use, each, direction) for each in space.targets)
+            if not total:
                 continue
-            counter, busy = LoadCounter(), group.loads[space.name, direction].seen(KEY_ACCESSES_MIN)
+            counter = LoadCounter()
+            busy = group.loads[space.name, direction].seen(KEY_ACCESSES_MIN)
             for each in busy:
                 counter.add(each.hash, None, each.amount * self._factor)
             load = counter.load(use.table.name, space.name, direction)
@@ -115,19 +142,25 @@ class Advice:
             yield replace(load, partitions=[round(each + rest, 6) for each in load.partitions], keys=keys[:KEYS_SHOWN])
 
     def _write_findings(self, shape: PatternShape) -> Iterator[DesignFinding]:
-        name, tally = self._patterns[shape], self._observation.patterns[shape]
+        """Yield warnings of lists that the pattern appends to, and of items that it overwrites."""
+        name = self._patterns[shape]
+        tally = self._observation.patterns[shape]
         yield from (findings.growing_list(name, attribute) for attribute in tally.appends)
         for attribute, count in tally.overwritten.most_common(1):
-            keys, times = " and ".join(shape.group.table.keys.attributes), f"{count:,} times" if count > 1 else "once"
+            keys = " and ".join(shape.group.table.keys.attributes)
+            times = f"{count:,} times" if count > 1 else "once"
             text = (
                 f"The key may not be unique. An item with the same {keys} but another {attribute} was replaced {times}."
             )
             yield DesignFinding("unique", name, text, f"{UNIQUE_KEY} If replacing is meant, give the put a condition.")
 
     def _growing_collections(self, group: TableGroup) -> Iterator[DesignFinding]:
+        """Yield a warning of the fastest-growing item collection in the table, and in each global index."""
         if group.table.ttl_attribute or group.removed > group.created * REMOVED_SHARE_MAX:
             return
-        for space in (each for each in key_spaces(group.table) if each.has_collections):
+        for space in key_spaces(group.table):
+            if not space.has_collections:
+                continue
             own = (shape for shape in self._patterns if shape.group is group and shape.target in space.targets)
             readers = [self._patterns[shape] for shape in own if self._observation.patterns[shape].is_whole]
             busy = group.additions[space.name].seen(COLLECTION_ITEMS_MIN)
@@ -140,13 +173,15 @@ class Advice:
 
 
 def _scan_remedy(shape: PatternShape, tally: PatternTally) -> str:
-    """Empty for a Scan that lists an index, which may be sparse."""
+    """Return advice on replacing a Scan, or "" for one that lists an index, which may be sparse."""
     table = shape.group.table
     if shape.target and not shape.condition:
         return ""
-    for name, keys in {TABLE: table.keys, **{name: each.keys for name, each in indexes_of(table).items()}}.items():
+    index_keys = {name: index.keys for name, index in indexes_of(table).items()}
+    for name, keys in {TABLE: table.keys, **index_keys}.items():
         if set(keys.hash) <= set(tally.equalities):
-            return f"Use a Query on {f'the index {name}' if name else 'the table'}, by {' and '.join(keys.hash)}."
+            target = f"the index {name}" if name else "the table"
+            return f"Use a Query on {target}, by {' and '.join(keys.hash)}."
     return scan_remedy(tally.equalities)
 
 
@@ -161,8 +196,10 @@ def _missed(seen: Observation) -> Iterator[str]:
 
 
 def _distinct(names: list[str]) -> list[str]:
-    """Equal names get numbers."""
-    totals, counts, found = Counter(names), Counter[str](), []
+    """Return the names, with a number after each one that occurs more than once."""
+    totals = Counter(names)
+    counts: Counter[str] = Counter()
+    found = []
     for name in names:
         counts[name] += 1
         found.append(f"{name} #{counts[name]}" if totals[name] > 1 else name)

@@ -1,4 +1,4 @@
-"""Counters whose memory is bounded for any number of keys."""
+"""Finds busy keys and overwritten items in observed requests, with bounded memory for any number of keys."""
 
 from __future__ import annotations
 
@@ -15,7 +15,11 @@ ROWS_KEPT: Final = 50_000
 
 @dataclass(slots=True)
 class KeyTally:
-    """`amount` and `times` count from when the key was last taken in, so they are never too high."""
+    """The sums of one partition key.
+
+    `amount` and `times` restart when the key is evicted, so they are never too high. `score` is the amount less what
+    each round of evictions has subtracted, and decides which keys stay.
+    """
 
     hash: bytes
     key: Item
@@ -41,10 +45,11 @@ class BusyKeys:
         tally.times += 1
 
     def seen(self, times: int) -> list[KeyTally]:
-        """The keys with at least so many accesses, the largest amount first."""
+        """Return the keys with at least `times` accesses, the largest amount first."""
         return sorted((each for each in self._keys.values() if each.times >= times), key=lambda each: -each.amount)
 
     def _shrink(self) -> None:
+        """Evict the keys up to the median score, and subtract that score from the others."""
         middle = sorted(each.score for each in self._keys.values())[-KEYS_KEPT]
         self._keys = {hashed: each for hashed, each in self._keys.items() if each.score > middle}
         for each in self._keys.values():
@@ -52,18 +57,25 @@ class BusyKeys:
 
 
 class RecentPuts:
-    """The ids in the items that were put last, and not read by key or changed since."""
+    """Detects puts that replace a different item, which suggests that the table's key is not unique.
+
+    It remembers the id attributes of the items that were put last, and not read by key or changed since.
+    """
 
     def __init__(self) -> None:
         self._ids: OrderedDict[tuple[int, bytes], dict[str, int]] = OrderedDict()
 
     def overwritten(self, access: TableAccess) -> Counter[str]:
-        """Take in an access. By an id's name, how many of its puts replaced an item that had another one."""
+        """Record an access. Return how many of its puts replaced an item with another id, by the id's name."""
         found: Counter[str] = Counter()
-        for key in (each for each in access.keys if each.row):
+        for key in access.keys:
+            if not key.row:
+                continue
             before = self._ids.pop((access.table, key.row), {})
             if key.replaced:
-                found.update([name for name, value in key.ids.items() if before.get(name, value) != value][:1])
+                differing = [name for name, value in key.ids.items() if before.get(name, value) != value]
+                if differing:
+                    found[differing[0]] += 1
             if key.ids:
                 self._ids[access.table, key.row] = key.ids
             if len(self._ids) > ROWS_KEPT:

@@ -1,1 +1,1 @@
-"""`trizone design init`: a first design of existing tables."""
+"""Drafts a design file for existing tables, for `trizone design init`. Start reading at `draft.py`."""

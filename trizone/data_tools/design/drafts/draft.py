@@ -1,4 +1,9 @@
-"""Makes a design that passes its check from tables and sample items, with comments on what to fill in."""
+"""Drafts a design file from tables and their sample items, with comments on what the user should fill in.
+
+Each kind of item becomes an *entity*, with starter access patterns that pass `trizone design check`. An entity is
+*listed* (the file has its items), *inferred* (the file has rules that generate similar items) or, for an empty table,
+*generated* from the key schema alone.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +11,7 @@ import re
 from base64 import b64encode
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from math import ceil
 from typing import Any, Final
 
 from trizone.data_tools.design.drafts.entities import entities_in
@@ -23,11 +29,15 @@ TABLES_MAX: Final = 100
 ENTITIES_MAX: Final = 200
 PATTERNS_MAX: Final = 500
 ITEMS_MAX: Final = 1_000
-"""Of a table."""
+"""The most sample items of one table."""
 ITEM_BYTES_MAX: Final = 3 << 20
-"""Of the text of all items."""
+"""The limit on the text of all listed items."""
 LISTED_ITEMS_MAX: Final = 50
-"""A live table with more is described rather than listed."""
+"""A live table with more items is inferred rather than listed."""
+_INFERRED_ITEMS_MIN: Final = 10
+"""Fewer items of an entity are too few to infer rules from."""
+_LIVE_ITEMS_KEPT: Final = 100
+"""The most items that are listed for one entity of a live table."""
 GENERATED_COUNT: Final = 10_000
 _Section = dict[str, Any]
 _HEAD: Final = (
@@ -43,7 +53,10 @@ _INFERRED: Final = (
 
 @dataclass
 class TableSource:
-    """Valid `items` with distinct keys, and for each its facet or "". `count` is given for a live table."""
+    """A table and its sample items, which are valid and have distinct keys.
+
+    `facets` has each item's facet (its kind in a NoSQL Workbench model), or "". A live table has an item `count`.
+    """
 
     table: Table
     items: list[Item] = field(default_factory=list)
@@ -52,7 +65,7 @@ class TableSource:
 
 
 class Draft:
-    """`notes` are sentences on what it leaves out. The constructor raises DesignError for a table that is not valid."""
+    """A drafted design. `notes` say what it leaves out. The constructor raises DesignError for an invalid table."""
 
     def __init__(self, sources: Sequence[TableSource]) -> None:
         self._document: dict[str, _Section] = {"tables": {}, "entities": {}, "patterns": {}}
@@ -61,24 +74,29 @@ class Draft:
         self._room = ITEM_BYTES_MAX // max(1, sum(bool(each.items) for each in sources))
         self.notes: list[str] = []
         for place, source in enumerate(sources):
-            self._add(source, ENTITIES_MAX - len(self._document["entities"]) - len(sources[place + 1 :]))
-        if len(patterns := self._document["patterns"]) > PATTERNS_MAX:
+            later_tables = len(sources) - place - 1  # each needs at least one entity
+            self._add(source, ENTITIES_MAX - len(self._document["entities"]) - later_tables)
+        patterns = self._document["patterns"]
+        if len(patterns) > PATTERNS_MAX:
             self._document["patterns"] = dict(list(patterns.items())[:PATTERNS_MAX])
             self.notes.append(f"Only the first {PATTERNS_MAX} patterns are kept.")
-        design_of(self._document)
+        design_of(self._document)  # validates it
 
     @property
     def text(self) -> str:
-        """The file."""
+        """The content of the design file."""
         return toml_text(self._document, self._comments)
 
     def _add(self, source: TableSource, entities_max: int) -> None:
+        """Add a table with its entities and patterns to the document."""
         table = source.table
         groups = entities_in(source.items, source.facets, table.keys)
-        groups = groups if len(groups) <= entities_max else {"": source.items}
+        if len(groups) > entities_max:
+            groups = {"": source.items}
         named: dict[str, list[Item]] = {}
         for label, items in groups.items():
-            named[self._entity_name(label, table.name, named) if label or len(groups) > 1 else table.name] = items
+            name = self._entity_name(label, table.name, named) if label or len(groups) > 1 else table.name
+            named[name] = items
         design = None
         if not source.items:
             design = _design(table, {table.name: _generated(table)})
@@ -86,7 +104,8 @@ class Draft:
         elif source.count is not None and source.count > LISTED_ITEMS_MAX:
             design = self._inferred(source, named)
         design = design or self._listed(source, named)
-        for name in _failures(design) if source.items else ():
+        failing = _failures(design) if source.items else []
+        for name in failing:
             self.notes.append(f'The pattern "{name}" is left out, because it fails on these items.')
             del design["patterns"][name]
         self._explain_gaps(table, design)
@@ -94,36 +113,39 @@ class Draft:
             self._document[part] |= sections
 
     def _entity_name(self, label: str, table: str, own: Collection[str]) -> str:
-        """An entity with the name of a table would hide that in `read`."""
+        """Return an unused name for an entity. One with a table's name would hide that table in a pattern's `read`."""
         name = label or f"{table}_other"
         while name in self._table_names or name in self._document["entities"] or name in own:
             name = f"{table}_{name}" if not name.startswith(f"{table}_") else f"{name}_"
         return name
 
     def _inferred(self, source: TableSource, groups: dict[str, list[Item]]) -> dict[str, _Section] | None:
-        """None if the generated items would not be like the real ones."""
+        """Return a design with inferred entities, or None if the generated items would not be like the real ones."""
         entities = {}
         for name, items in groups.items():
             count = _share(source, items)
-            if len(items) < 10:  # too few to tell
+            if len(items) < _INFERRED_ITEMS_MIN:
                 entities[name] = {"count": count, "items": self._fitting(items, len(groups))}
             else:
                 label = f"{name}-" if len(groups) > 1 else ""
                 entities[name] = {"count": count, "attributes": Inference(source.table, items, count, label).attributes}
         try:
-            sample = Sample(design_of(design := _design(source.table, entities, groups)))
+            design = _design(source.table, entities, groups)
+            sample = Sample(design_of(design))
         except DesignError:
             return None
-        if sum(map(len, sample.items.values())) > len(sample.stored[source.table.name]):
+        if sum(map(len, sample.items.values())) > len(sample.stored[source.table.name]):  # generated keys collide
             return None
         for name, entity in entities.items():
             self._comments["entities", name] = _GIVEN if "items" in entity else _INFERRED.format(len(groups[name]))
         return design
 
     def _listed(self, source: TableSource, groups: dict[str, list[Item]]) -> dict[str, _Section]:
+        """Return a design that lists the items of each entity, as far as they fit."""
         entities: dict[str, _Section] = {}
         for name, items in groups.items():
-            kept = self._fitting(items if source.count is None else items[:: -(-len(items) // 100)], len(groups))
+            step = 1 if source.count is None else ceil(len(items) / _LIVE_ITEMS_KEPT)
+            kept = self._fitting(items[::step], len(groups))
             if len(kept) < len(items) and source.count is None:
                 self.notes.append(f"Only {len(kept):,} of the {len(items):,} items of {name} are kept.")
             count = _share(source, items)
@@ -132,6 +154,7 @@ class Draft:
         return _design(source.table, entities)
 
     def _fitting(self, items: Sequence[Item], among: int) -> list[_Section]:
+        """Return the first items, at least one, that fit if the table's room is divided `among` so many entities."""
         kept: list[_Section] = []
         room = self._room // among
         for item in map(plain_item, items):
@@ -142,6 +165,7 @@ class Draft:
         return kept
 
     def _explain_gaps(self, table: Table, design: dict[str, _Section]) -> None:
+        """Add comments on a time to live, and on indexes, that the design does not use yet."""
         if table.ttl_attribute and "time_to_live" not in design["tables"][table.name]:
             text = f"Its time to live is {table.ttl_attribute}. Give an entity that attribute, and set `time_to_live`."
             self._comments["tables", table.name] = text
@@ -150,16 +174,19 @@ class Draft:
 
 
 def _share(source: TableSource, items: Sequence[Item]) -> int:
+    """Return how many of the table's items these sample items represent."""
     return max(len(items), round((source.count or 0) * len(items) / len(source.items)))
 
 
 def _failures(design: dict[str, _Section]) -> list[str]:
+    """Return the names of the patterns that fail the design's check."""
     return [each.name for each in Prediction(Sample(design_of(design))).usage.patterns if each.failure]
 
 
 def _design(table: Table, entities: dict[str, _Section], samples: Mapping[str, Any] = {}) -> dict[str, _Section]:
-    """Of one table. `samples` are the items that the entities' attributes were inferred from."""
-    shapes, known = {}, {}
+    """Return the design of one table. `samples` are the items that the entities' attributes were inferred from."""
+    shapes = {}
+    known = {}
     for name, entity in entities.items():
         generated = set(entity.get("attributes") or ())
         given = [generated | set(each) for each in entity.get("items", ())]
@@ -184,6 +211,7 @@ def _without_none(section: _Section, depth: int) -> _Section:
 
 
 def _table(table: Table, names: set[str]) -> _Section:
+    """Return the section [tables.NAME], with None for keys to omit. `names` are its entities' attributes."""
     is_provisioned = table.billing == "PROVISIONED"
     return {
         "partition_key": table.keys.hash[0],
@@ -217,14 +245,16 @@ def _one_or_list(names: Sequence[str]) -> str | list[str] | None:
 def _patterns(
     table: Table, shapes: dict[str, list[set[str]]], known: dict[str, set[str]]
 ) -> Iterator[tuple[str, _Section]]:
-    """`shapes` has the attributes of each item, and `known` those of each entity."""
+    """Yield the starter patterns. By entity, `shapes` has each item's attribute names, and `known` all of them."""
     for name in shapes:
         yield f"get {name}", {"read": name, "given": _one_or_list(table.keys.attributes), "per_second": 1}
         yield f"put {name}", {"put": name, "per_second": 1}
     if table.keys.range:
         yield f"query {table.name}", {"read": table.name, "given": table.keys.hash[0], "per_second": 1}
     for index in indexes_of(table).values():
-        if not (held := [name for name, each in shapes.items() if any(map(set(index.keys.attributes).issubset, each))]):
+        index_keys = set(index.keys.attributes)
+        held = [name for name, items in shapes.items() if any(index_keys <= item for item in items)]
+        if not held:  # no entity has items in the index
             continue
         keyed = [each for name in held for each in shapes[name] if each.issuperset(index.keys.hash)]
         optional = [name for name in index.keys.range if not all(name in each for each in keyed)]
@@ -241,10 +271,12 @@ def _patterns(
 
 
 def _generated(table: Table) -> _Section:
-    """An entity with only the keys. No rule makes unique binary values, so such keys get a few items."""
-    keys, attributes = table.keys.attributes, dict[str, Any]()
+    """Return an entity with only the keys. No rule makes unique binary values, so such keys get a few items."""
+    keys = table.keys.attributes
+    attributes: dict[str, Any] = {}
     for name in dict.fromkeys((*keys, *table.attribute_types)):
-        kind, word = table.attribute_types[name], template_literal(re.sub(r"\s", "", name)[:20])
+        kind = table.attribute_types[name]
+        word = template_literal(re.sub(r"\s", "", name)[:20])
         format_ = f"{word}-{{n:05}}" if kind == "S" else None
         if kind == "B":
             attributes[name] = {"choices": list(map(_binary, range(10)))}

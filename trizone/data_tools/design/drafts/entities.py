@@ -1,4 +1,8 @@
-"""Sorts a table's items into entities: by facet, by an attribute that names their type, or by their keys' prefixes."""
+"""Sorts a table's items into entities (kinds of items, such as users and orders), for the draft of a design.
+
+It tries three kinds of labels in turn: the facets of a NoSQL Workbench model, an attribute that names the item's type,
+and the prefixes of the keys. In USER#1 / ORDER#7, `user` is the *owner's* prefix, and `order` the item's *own*.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +17,19 @@ from trizone.dynamo.values import Item
 ENTITIES_MAX: Final = 20
 NAME_LENGTH_MAX: Final = 60
 _TYPE_NAMES: Final = ("entitytype", "entity", "itemtype", "recordtype", "objecttype", "typename", "et", "edbe", "type")
-"""Without case and underscores, the most telling first. `_et` is DynamoDB-Toolbox's, and `__edb_e__` ElectroDB's."""
+"""The usual names of a type attribute, in lower case and without underscores, the most specific first.
+`_et` is DynamoDB-Toolbox's, and `__edb_e__` ElectroDB's."""
 _PREFIX: Final = re.compile(r"#?([^\W\d]+)[#|]")
 _COLON_PREFIX: Final = re.compile(r"#?([^\W\d]+):")
 _WORD: Final = re.compile(r"#?([^\W\d]+)")
 
 
 def entities_in(items: Sequence[Item], facets: Sequence[str], keys: KeySchema) -> dict[str, list[Item]]:
-    """By a suggested name, which is empty for the items of no particular kind. `facets` has one for each item."""
+    """Return the items by suggested entity name, with "" for no particular kind. `facets` has one for each item."""
     for labels in (facets, _types(items), _prefixes(items, keys)):
-        if any(labels) and len(set(labels)) <= ENTITIES_MAX and (labels is facets or len(set(labels)) > 1):
+        kinds = len(set(labels))
+        is_informative = labels is facets or kinds > 1
+        if any(labels) and kinds <= ENTITIES_MAX and is_informative:
             found = defaultdict(list)
             for label, item in zip(labels, items, strict=True):
                 found[label[:NAME_LENGTH_MAX]].append(item)
@@ -44,9 +51,12 @@ def prefix_pattern(items: Sequence[Item], keys: KeySchema) -> re.Pattern[str]:
 
 def key_prefixes(item: Item, keys: KeySchema, pattern: re.Pattern[str]) -> tuple[str, ...]:
     """Return the words with which the partition key and the sort key begin, each in lower case or empty."""
-    first, last = (item[name].get("S", "") for name in (keys.attributes[0], keys.attributes[-1]))
+    first = item[keys.attributes[0]].get("S", "")
+    last = item[keys.attributes[-1]].get("S", "")
     owner = pattern.match(first)
-    own = pattern.match(last) or (_WORD.fullmatch(last) if owner and (last.isupper() or last[0:1] == "#") else None)
+    own = pattern.match(last)
+    if not own and owner and (last.isupper() or last.startswith("#")):  # a constant, such as PROFILE
+        own = _WORD.fullmatch(last)
     return tuple(each[1].lower() if each else "" for each in (owner, own))
 
 
@@ -56,10 +66,12 @@ def _types(items: Sequence[Item]) -> list[str]:
 
 
 def _prefixes(items: Sequence[Item], keys: KeySchema) -> list[str]:
-    """Such as `order` for USER#1 / ORDER#7, and `profile` for USER#1 / PROFILE."""
+    """Return each item's label, such as `order` for USER#1 / ORDER#7, and `profile` for USER#1 / PROFILE."""
     pattern = prefix_pattern(items, keys)
     pairs = [key_prefixes(item, keys, pattern) for item in items]
     owners = Counter(own for _, own in set(pairs))
-    return [
-        f"{owner}_{own}" if owner and own and own != owner and owners[own] > 1 else own or owner for owner, own in pairs
-    ]
+    labels = []
+    for owner, own in pairs:
+        is_ambiguous = owner and own and own != owner and owners[own] > 1
+        labels.append(f"{owner}_{own}" if is_ambiguous else own or owner)
+    return labels

@@ -1,4 +1,9 @@
-"""Guesses an entity's `attributes` from a sample of its items."""
+"""Guesses rules that generate items like those of a sample, for the draft of a design file.
+
+The result is the section [entities.NAME.attributes] of docs/using/design-file.md. A composite key such as ORDER#17
+becomes a *template*, such as ORDER#{id}, and the attributes that it is made of are its *roots*. Any other attribute
+gets a *rule*, such as {"distinct": 100}.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +25,7 @@ ATTRIBUTES_MAX: Final = 100
 CHOICES_MAX: Final = 12
 HOT_SHARE_MIN: Final = 0.1
 HOT_FACTOR_MIN: Final = 4
+"""A value is hot if it has `HOT_SHARE_MIN` of the items, and this many times an even share."""
 CHANCE_ITEMS_MAX: Final = 20
 """One segment of a sample may have this many items of any of the table's collections."""
 PARTS_MAX: Final = 8
@@ -30,16 +36,23 @@ _TIME: Final = re.compile(
     r"[12][0-9]{3}-[0-9]{2}(-[0-9]{2}(T[0-9]{2}(:[0-9]{2}(:[0-9]{2}(\.[0-9]+)?)?)?)?)?(Z|\+00:00)?"
 )
 _UNITS: Final = {7: "month", 10: "day", 13: "hour", 16: "minute", 19: "second"}
+"""The precision of an ISO 8601 time, by its length."""
 _NUMBERED: Final = re.compile(r"([^0-9]*)[0-9]+")
 _Column = list[AttributeValue | None]
 """An attribute's value in each item."""
 
 
 class Inference:
-    """`attributes` generates items like these, of which production has `count`. `label` sets unique keys apart."""
+    """The rules for one entity, which the constructor computes into `attributes`.
+
+    Production has `count` items like `items`. `label` prefixes unique keys, so that entities do not share a key.
+    """
 
     def __init__(self, table: Table, items: Sequence[Item], count: int, label: str) -> None:
-        self._table, self._count, self._label, self._size = table, count, label, len(items)
+        self._table = table
+        self._count = count
+        self._label = label
+        self._size = len(items)
         counts = Counter(name for item in items for name in item)
         keys = [name for name in table.attribute_types if name in counts]
         others = [name for name, times in counts.most_common(ATTRIBUTES_MAX) if 2 * times >= len(items)]
@@ -56,44 +69,60 @@ class Inference:
             self._make_sparse(name)
 
     def _template(self, name: str) -> str:
-        """A key that is a copy, or has parts between #. A part that no attribute has becomes one that is not stored."""
+        """Return the template of a key that copies an attribute or has parts between #, or else an empty string.
+
+        A part that equals no attribute is added as a column, and becomes an attribute that is not stored.
+        """
         column = self._columns[name]
         if name not in self._table.keys.attributes and (original := self._equal(column, name)):
             self._roots[name] = self._roots.get(original, [original])
             return f"{{{original}}}"
         rows = [each["S"].split("#") if each and "S" in each else None for each in column]
         lengths = {len(each) for each in rows if each}
-        if len(lengths) != 1 or not 1 < (length := lengths.pop()) <= PARTS_MAX or not _FIELD.fullmatch(name):
+        if len(lengths) != 1:
             return ""
-        parts, self._roots[name] = [], []
+        length = lengths.pop()
+        if not 1 < length <= PARTS_MAX or not _FIELD.fullmatch(name):
+            return ""
+        parts = []
+        self._roots[name] = []
         for place in range(length):
             part: _Column = [{"S": each[place]} if each else None for each in rows]
-            if len(texts := {each["S"] for each in part if each}) == 1:
+            texts = {each["S"] for each in part if each}
+            if len(texts) == 1:
                 parts.append(template_literal(texts.pop()))
                 continue
             if not (source := self._equal(part, name, as_text=True)):
-                self._columns[source := self._free(f"{name}_{place + 1}")] = part
+                source = self._free(f"{name}_{place + 1}")
+                self._columns[source] = part
             self._roots[name] += self._roots.get(source, [source])
             parts.append(f"{{{source}}}")
         return "#".join(parts)
 
     def _equal(self, column: _Column, name: str, *, as_text: bool = False) -> str:
-        """An attribute that all items have, with the same values. It is no later key, so that no cycle arises."""
+        """Return another attribute that all items have, with the column's values, or else an empty string.
+
+        A key that may get a template later is never chosen, so that no cycle arises. With `as_text`, a number equals
+        its digits.
+        """
         for other, values in self._columns.items():
-            is_usable = other not in self._table.attribute_types or other in self._roots or _is_plain(values)
-            is_usable &= other not in self._table.attribute_types or as_text or other in self._table.keys.attributes
+            is_usable = True
+            if other in self._table.attribute_types:  # a key of the table or of an index
+                is_resolved = other in self._roots or _is_plain(values)
+                is_usable = is_resolved and (as_text or other in self._table.keys.attributes)
             if other != name and is_usable and _FIELD.fullmatch(other) and all(values):
                 texts = ({"S": each["N"]} if as_text and each and "N" in each else each for each in values)
-                if name not in self._roots.get(other, ()) and all(
-                    not a or a == b for a, b in zip(column, texts, strict=True)
-                ):
+                matches = (not ours or ours == theirs for ours, theirs in zip(column, texts, strict=True))
+                if name not in self._roots.get(other, ()) and all(matches):
                     return other
         return ""
 
     def _rule(self, name: str, values: list[AttributeValue]) -> Any:
+        """Return the rule for an attribute with these values. Only those of the commonest type count."""
         kind = Counter(next(iter(each)) for each in values).most_common(1)[0][0]
         values = [each for each in values if kind in each]
-        counts, size = Counter(map(dump, values)), round(fmean(item_size({"": each}) for each in values))
+        counts = Counter(map(dump, values))
+        size = round(fmean(item_size({"": each}) for each in values))
         distinct = list({dump(each): each for each in values}.values())
         is_key = name in self._table.attribute_types or any(name in roots for roots in self._roots.values())
         if name == self._table.ttl_attribute and kind == "N":
@@ -104,7 +133,8 @@ class Inference:
             return rule
         if len(counts) == 1:
             return constant(values[0])
-        number, commonest = self._distinct(name, counts), max(counts.values())
+        number = self._distinct(name, counts)
+        commonest = max(counts.values())
         is_sampled_together = self._count > self._size and name in self._roots_of(self._table.keys.hash)
         is_chance = is_sampled_together and commonest <= CHANCE_ITEMS_MAX
         skew = None if is_chance else _skew(number, commonest, len(values))
@@ -119,7 +149,11 @@ class Inference:
         return {"distinct": number, "format": format_, "skew": skew}
 
     def _distinct(self, name: str, counts: Counter[bytes]) -> int:
-        """A Scan reads whole item collections. Other values are estimated from the rare ones (Chao, 1984)."""
+        """Estimate how many distinct values the attribute has in production.
+
+        A Scan reads whole item collections, so partition keys grow in proportion to the items. Other values are
+        estimated from those that occur once or twice (Chao, 1984).
+        """
         if self._count <= self._size:
             return len(counts)
         if self._roots_of(self._table.keys.hash) == [name] and len(counts) > CHOICES_MAX:
@@ -128,18 +162,20 @@ class Inference:
         return min(self._count, len(counts) + times[1] * (times[1] - 1) // (2 * times[2] + 2))
 
     def _roots_of(self, keys: Iterable[str]) -> list[str]:
-        """The attributes that these keys are made of."""
+        """Return the attributes that these keys are made of."""
         return [root for key in keys for root in self._roots.get(key, [key])]
 
     def _make_key_unique(self) -> None:
-        """Real keys are unique, which independent attributes would not be.
+        """Make one root of the primary key unique, because independently drawn attributes would repeat keys.
 
-        A part of a partition key, the table's or an index's, may be hot. It gives way last, and the least skewed first.
+        A part of a partition key, the table's or an index's, may be hot. It is chosen last, and the least skewed first.
         """
-        roots = self._roots_of(keys := self._table.keys.attributes)
-        rules = {
-            root: rule for root in roots if isinstance(rule := self.attributes[root], dict) and "value" not in rule
-        }
+        keys = self._table.keys.attributes
+        rules = {}
+        for root in self._roots_of(keys):
+            rule = self.attributes[root]
+            if isinstance(rule, dict) and "value" not in rule:
+                rules[root] = rule
         if not rules:
             return
         schemas = (self._table.keys, *(index.keys for index in self._table.global_indexes))
@@ -154,8 +190,9 @@ class Inference:
             self.attributes[name] = {"unique": prefix + _format(texts) if texts else True, **hidden}
 
     def _make_sparse(self, name: str) -> None:
-        """Attributes that occur together share a flag."""
-        if all(present := tuple(map(bool, self._columns[name]))):
+        """Make a key that some items lack depend on an unstored flag. Keys that occur together share a flag."""
+        present = tuple(map(bool, self._columns[name]))
+        if all(present):
             return
         if present not in self._flags:
             flag = self._flags[present] = self._free(f"has_{name}")
@@ -163,13 +200,14 @@ class Inference:
         self.attributes[name] = {**_as_table(self.attributes[name]), "when": {self._flags[present]: "yes"}}
 
     def _free(self, name: str) -> str:
+        """Return the name, with underscores added until no attribute has it."""
         while name in self._columns or name in self.attributes or name in self._table.attribute_types:
             name += "_"
         return name
 
 
 def _skew(distinct: int, commonest: int, items: int) -> float | None:
-    """The exponent that gives the commonest value its share, if that is far above an even one."""
+    """Return the Zipf exponent that gives the commonest value its share, if that is far above an even one."""
     if commonest < HOT_SHARE_MIN * items or commonest * distinct < HOT_FACTOR_MIN * items:
         return None
 
@@ -181,6 +219,7 @@ def _skew(distinct: int, commonest: int, items: int) -> float | None:
 
 
 def _commonest(column: _Column) -> int:
+    """Return how often the commonest value occurs."""
     return max(Counter(dump(each) for each in column if each).values(), default=0)
 
 
@@ -189,22 +228,24 @@ def _is_plain(column: _Column) -> bool:
 
 
 def _as_table(rule: Any) -> dict[str, Any]:
+    """Return the rule as a TOML table, to which options can be added."""
     return rule if isinstance(rule, dict) and not next(iter(rule)).startswith("$") else {"value": rule}
 
 
 def _time(texts: list[str]) -> dict[str, Any] | None:
+    """Return a `time` rule if all the texts are ISO 8601 times."""
     if all(map(_TIME.fullmatch, texts)):
         first, last = (each.removesuffix("Z").removesuffix("+00:00") for each in (min(texts), max(texts)))
         with suppress(ValueError):
-            early, late = (datetime.fromisoformat(each + "-01" * (len(each) == 7)) for each in (first, last))
+            early, late = (datetime.fromisoformat(f"{each}-01" if len(each) == 7 else each) for each in (first, last))
             days = min(36_500, max(1, round((late - early).total_seconds() / DAY_S)))
             return {"time": _UNITS.get(len(last), "millisecond"), "days": days}
     return None
 
 
 def _format(texts: list[str]) -> str:
-    """Gives values of the same length, with the prefix that they share before a number."""
-    prefixes = {found[1] if (found := _NUMBERED.fullmatch(each)) else "" for each in texts}
+    """Return a format, such as C{n:03}, with the texts' mean length and the prefix that they share before a number."""
+    prefixes = {match[1] if match else "" for match in map(_NUMBERED.fullmatch, texts)}
     prefix = prefixes.pop() if len(prefixes) == 1 else ""
     width = min(99, max(1, round(fmean(map(len, texts))) - len(prefix)))
     return f"{template_literal(prefix)}{{n:0{width}}}"

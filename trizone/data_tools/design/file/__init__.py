@@ -1,1 +1,1 @@
-"""The design file: TOML, described in docs/using/design-file.md."""
+"""Reads and writes design files, the TOML format of docs/using/design-file.md. Start at `reading.py`."""

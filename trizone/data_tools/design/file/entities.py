@@ -1,4 +1,8 @@
-"""Reads the sections [entities.NAME]."""
+"""Parses the sections [entities.NAME] of a design file (docs/using/design-file.md).
+
+An entity is a kind of item, described by example items or by a rule for each attribute. Each `path` is the position in
+the file that a DesignError reports.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +24,9 @@ from trizone.dynamo.item import ITEM_SIZE_MAX
 
 ATTRIBUTES_MAX: Final = 200
 PARTS_MAX: Final = 100
-"""Of a template, with those of the templates that it names."""
+"""The most parts of a template, including those of the templates that it names."""
 _TOKEN: Final = re.compile(r"\{\{|\}\}|\{([^{}]+?)(?::0([0-9]{1,2}))?\}|[{}]|[^{}]+")
+"""Matches an escaped brace, a field (its groups are the name and the width), a stray brace, or plain text."""
 _OPTIONS: Final = {
     "value": (),
     "unique": (),
@@ -60,12 +65,13 @@ class _AttributeSection(msgspec.Struct):
 
 
 def entity_of(name: str, raw: object, tables: list[str], count: int) -> Entity:
-    """`count` is the default for an entity without given items. Raises DesignError."""
+    """Parse an entity's section. `count` is the default for an entity without given items. Raises DesignError."""
     path = ("entities", name)
     given = section(raw, _EntitySection, path)
     if not given.table and len(tables) > 1:
         raise DesignError(f"[{dotted(path)}] lacks table, and the design has several.", path)
-    check_known(table := given.table or tables[0], tables, "a table of the design", (*path, "table"))
+    table = given.table or tables[0]
+    check_known(table, tables, "a table of the design", (*path, "table"))
     if not given.attributes and not given.items:
         raise DesignError(f"[{dotted(path)}] needs attributes or items.", path)
     items = tuple(value_of({"$M": each}, (*path, "items"))["M"] for each in given.items)
@@ -78,15 +84,19 @@ def entity_of(name: str, raw: object, tables: list[str], count: int) -> Entity:
 
 
 def _attribute(raw: Any, names: set[str], path: KeyPath) -> AttributeRule:
+    """Parse the rule of one attribute. `names` are all attributes of its entity."""
     if not path[-1]:
         raise DesignError("An attribute's name cannot be empty.", path[:-1])
     if not isinstance(raw, dict) or any(key.startswith("$") for key in raw):
         raw = {"value": raw}
     given = section(raw, _AttributeSection, path)
-    if len(chosen := raw.keys() & _OPTIONS.keys()) != 1:
+    chosen = raw.keys() & _OPTIONS.keys()
+    if len(chosen) != 1:
         raise DesignError(f"{dotted(path[-1:])} needs exactly one of {', '.join(_OPTIONS)}.", path)
     kind = chosen.pop()
-    for key in raw.keys() - {kind, *_OPTIONS[kind], "when", "stored"}:
+    unexpected = raw.keys() - {kind, *_OPTIONS[kind], "when", "stored"}
+    if unexpected:
+        key = next(iter(unexpected))
         advice = ' Write unique = "O{n:04}".' if (kind, key) == ("unique", "format") else ""
         raise DesignError(f"{key} does not go with {kind}.{advice}", (*path, key))
     when = comparisons_of(given.when, names, (*path, "when"))
@@ -117,8 +127,13 @@ def _distribution(kind: str, given: _AttributeSection, path: KeyPath) -> Distrib
 
 
 def _choices(raw: object, weights: list[Any] | None, path: KeyPath) -> Choices:
+    """Parse `choices`: a list of values with optional `weights`, or a table from values to weights."""
     if weights is None:
-        weights = list(raw.values()) if isinstance(raw, dict) else [1] * len(raw) if isinstance(raw, list) else []
+        weights = []
+        if isinstance(raw, dict):
+            weights = list(raw.values())
+        elif isinstance(raw, list):
+            weights = [1] * len(raw)
     elif not isinstance(raw, list) or len(raw) != len(weights):
         raise DesignError("weights needs a list of choices, and one number for each.", (*path[:-1], "weights"))
     is_valid = all(type(each) in (int, float, Decimal) and 0 < float(Decimal(each)) < 1e18 for each in weights)
@@ -129,32 +144,40 @@ def _choices(raw: object, weights: list[Any] | None, path: KeyPath) -> Choices:
 
 
 def _format(text: str, path: KeyPath) -> ValueTemplate:
-    if set((template := parse_template(text, path)).inputs) != {"n"}:
+    template = parse_template(text, path)
+    if set(template.inputs) != {"n"}:
         raise DesignError('A format needs the field {n} and no other, as in "C{n:03}".', path)
     return template
 
 
 def parse_template(text: str, path: KeyPath) -> ValueTemplate:
-    """Raises DesignError."""
+    """Parse a template such as ORDER#{id:08}. Raises DesignError."""
     parts: list[str | Field] = []
     for token in _TOKEN.finditer(text):
-        if token[0] in "{}" and len(token[0]) == 1:
+        whole, name, width = token.group(0, 1, 2)
+        if whole in ("{", "}"):
             raise DesignError(
                 "A brace is not closed, or holds no name. Write {name} for an attribute, and {{ or }} for a brace.",
                 path,
             )
-        literal = token[0][0] if token[0] in ("{{", "}}") else token[0]
-        parts.append(Field(token[1], int(token[2] or 0)) if token[1] else literal)
+        if name:
+            parts.append(Field(name, int(width or 0)))
+        elif whole in ("{{", "}}"):
+            parts.append(whole[0])
+        else:
+            parts.append(whole)
     return ValueTemplate(tuple(parts))
 
 
 def _in_order(attributes: dict[str, AttributeRule], path: KeyPath) -> dict[str, AttributeRule]:
+    """Return the attributes, each after those that it depends on. Refuse cycles and oversized templates."""
     needs = {name: [*each.inputs, *each.when] for name, each in attributes.items()}
     try:
         order = [name for name in TopologicalSorter(needs).static_order() if name in attributes]
     except CycleError as error:
+        cycle = error.args[1]
         raise DesignError(
-            f"An attribute cannot be made of itself: {' needs '.join(error.args[1][::-1])}.", (*path, error.args[1][0])
+            f"An attribute cannot be made of itself: {' needs '.join(reversed(cycle))}.", (*path, cycle[0])
         ) from None
     parts: dict[str, int] = {}
     for name in order:

@@ -1,4 +1,8 @@
-"""Reads the sections [patterns.NAME]."""
+"""Parses the sections [patterns.NAME] of a design file (docs/using/design-file.md).
+
+A pattern is one kind of read or write that the application makes, on entities (kinds of items) of one table. Each
+`path` is the position in the file that a DesignError reports.
+"""
 
 from __future__ import annotations
 
@@ -44,13 +48,16 @@ class _PatternSection(msgspec.Struct):
 
 
 def pattern_of(name: str, raw: Any, tables: dict[str, Table], entities: dict[str, Entity]) -> AccessPattern:
-    """Raises DesignError."""
+    """Parse a pattern's section, and check it against the tables and entities. Raises DesignError."""
     path = ("patterns", name)
     given = section(raw, _PatternSection, path)
-    if len(actions := [action for action in _OPTIONS if action in raw]) != 1:
+    actions = [action for action in _OPTIONS if action in raw]
+    if len(actions) != 1:
         raise DesignError(f"[{dotted(path)}] needs exactly one of read, put, update and delete.", path)
     action = actions[0]
-    for key in sorted(raw.keys() - {action, "per_second", "transaction", *_OPTIONS[action].split()}):
+    unexpected = raw.keys() - {action, "per_second", "transaction", *_OPTIONS[action].split()}
+    if unexpected:
+        key = min(unexpected)
         raise DesignError(f"{key} does not go with {action}.", (*path, key))
     if action == "update" and not given.changes and not given.append:
         raise DesignError("An update needs set or append.", path)
@@ -64,7 +71,12 @@ def pattern_of(name: str, raw: Any, tables: dict[str, Table], entities: dict[str
     else:
         changes = dict.fromkeys(given.changes)
     return AccessPattern(
-        *(name, action, own, given.per_second, tuple(_listed(given.given)), given.range),
+        name=name,
+        action=action,
+        entities=own,
+        per_second=given.per_second,
+        given=tuple(_listed(given.given)),
+        range=given.range,
         where=comparisons_of(given.where, names, (*path, "where")),
         order_by=given.order_by,
         descending=given.descending,
@@ -81,13 +93,15 @@ def pattern_of(name: str, raw: Any, tables: dict[str, Table], entities: dict[str
 
 
 def _listed(names: str | list[str] | dict[str, Any]) -> list[str]:
-    return list(filter(None, [names])) if isinstance(names, str) else list(names)
+    if isinstance(names, str):
+        return [names] if names else []
+    return list(names)
 
 
 def _entities(
     named: str | list[str], action: Action, tables: dict[str, Table], entities: dict[str, Entity], path: KeyPath
 ) -> tuple[Entity, ...]:
-    """A table's name stands for all its entities."""
+    """Return the entities that a pattern names. A table's name stands for all its entities."""
     found: dict[str, Entity] = {}
     for name in _listed(named) or [""]:
         check_known(name, {*entities, *tables}, "an entity or table of the design", path)
@@ -101,6 +115,7 @@ def _entities(
 
 
 def _check_attributes(given: _PatternSection, names: set[str], entities: tuple[Entity, ...], path: KeyPath) -> None:
+    """Raise DesignError if the pattern names an attribute that is unknown, of the wrong type, or compared twice."""
     members = {"given": given.given, "range": given.range, "order_by": given.order_by, "append": given.append}
     for key, named in (members | {"attributes": given.attributes, "set": given.changes}).items():
         for name in _listed(named):
@@ -111,5 +126,6 @@ def _check_attributes(given: _PatternSection, names: set[str], entities: tuple[E
             if key == "append" and kinds != {"L"}:
                 raise DesignError("append needs a list attribute.", (*path, key))
     asked = [*_listed(given.given), *_listed(given.range), *given.where]
-    for name in (each for each in asked if asked.count(each) > 1):
-        raise DesignError(f"{dotted((name,))} stands twice in given, range and where.", path)
+    for name in asked:
+        if asked.count(name) > 1:
+            raise DesignError(f"{dotted((name,))} stands twice in given, range and where.", path)

@@ -35,7 +35,7 @@ class _DesignFile(msgspec.Struct):
 
 
 def design_of(document: dict[str, Any]) -> Design:
-    """The design in a parsed file. Raises DesignError."""
+    """Validate and return the design in a parsed file. Raises DesignError."""
     given = section(document, _DesignFile, ())
     if not given.tables:
         raise DesignError("A design needs a table, such as [tables.orders] with a partition_key.")
@@ -50,19 +50,19 @@ def design_of(document: dict[str, Any]) -> Design:
 
 
 def prices_of(raw: dict[str, Any]) -> Prices:
-    """The table [prices]. Changed prices lose AWS's date. Raises DesignError."""
+    """Parse the section [prices]. Prices without a date of their own are marked as changed. Raises DesignError."""
     prices = section(raw, Prices, ("prices",))
     return msgspec.structs.replace(prices, date=f"{prices.date}, changed") if raw and "date" not in raw else prices
 
 
 def prediction_of(content: bytes) -> Prediction:
-    """All that follows from a file. Raises DesignError, whose sentence begins with the line."""
+    """Parse a design file and predict its usage. Raises DesignError, whose message begins with the line number."""
     with located(content):
         return Prediction(Sample(design_of(document_of(content))))
 
 
 def document_of(content: bytes) -> dict[str, Any]:
-    """The parsed file. Raises DesignError."""
+    """Parse the TOML of a design file. Raises DesignError."""
     if len(content) > FILE_BYTES_MAX:
         raise DesignError(f"A design file may have {FILE_BYTES_MAX >> 20} MB; keep fewer sample items.")
     try:
@@ -84,7 +84,10 @@ def located(content: bytes) -> Iterator[None]:
 
 
 def _line_of(text: str, path: KeyPath) -> int:
-    """tomllib keeps no positions, so each key of that name gets its line's number as a suffix. 0: not found."""
+    """Return the line number of the key at `path`, or 0 if it is not found.
+
+    tomllib keeps no positions, so each key of that name gets its line number as a suffix, and the text is parsed again.
+    """
     key = re.compile(re.escape(str(path[-1])) + r"""(?=["']?[ \t]*[=.\]])""")
     lines = (key.sub(rf"\g<0>__line{number}__", line) for number, line in enumerate(text.split("\n"), 1))
     with suppress(ValueError, RecursionError):
@@ -93,6 +96,13 @@ def _line_of(text: str, path: KeyPath) -> int:
 
 
 def _marks(table: object, path: KeyPath) -> Iterator[int]:
-    for key, value in table.items() if isinstance(table, dict) else ():
-        if _MARK.sub("", key) == path[0]:
-            yield from _marks(value, path[1:]) if path[1:] else map(int, _MARK.findall(key))
+    """Yield the line numbers in the suffixes of the keys at `path`."""
+    if not isinstance(table, dict):
+        return
+    for key, value in table.items():
+        if _MARK.sub("", key) != path[0]:
+            continue
+        if len(path) > 1:
+            yield from _marks(value, path[1:])
+        else:
+            yield from map(int, _MARK.findall(key))

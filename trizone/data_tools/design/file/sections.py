@@ -18,36 +18,42 @@ from trizone.dynamo.values import AttributeValue, canonical_value, compare
 from trizone.formats.plain_json import ExactNumber, typed_value
 
 NULL: Final = {"$NULL": True}
-"""TOML has no null."""
+"""How a design file writes null, which TOML lacks."""
 _Section = TypeVar("_Section", bound=msgspec.Struct)
 _BARE_KEY: Final = re.compile(r"[A-Za-z0-9_-]+")
 
 
 def dotted(path: KeyPath) -> str:
-    """The path as the file writes it."""
+    """Return the path as a dotted TOML key."""
     return ".".join(str(key) if _BARE_KEY.fullmatch(str(key)) else f'"{str(key)[:100]}"' for key in path)
 
 
 def check_known(name: str, known: Collection[str], what: str, path: KeyPath) -> None:
-    """Raises DesignError, with the likely spelling. `what` completes "X is not …"."""
+    """Check that a name is known, or raise DesignError with the likely spelling. `what` completes "X is not …"."""
     if name not in known:
         by_case = {each.lower(): each for each in sorted(known)[:2_000]}
-        likely = next((by_case[each] for each in get_close_matches(name[:100].lower(), by_case, n=1)), None)
+        matches = get_close_matches(name[:100].lower(), by_case, n=1)
+        likely = by_case[matches[0]] if matches else None
         raise DesignError(f"{dotted((name,))} is not {what}.{suggestion(likely)}", path)
 
 
 def section(raw: object, kind: type[_Section], path: KeyPath) -> _Section:
-    """A TOML table as a struct. Raises DesignError."""
+    """Convert a TOML table to a struct of this kind. Raises DesignError."""
     if not isinstance(raw, dict):
         raise DesignError(f"{dotted(path)} must be a table, such as [{dotted(path)}].", path)
     fields = {field.encode_name: field for field in msgspec.structs.fields(kind)}
     members = {}
     for key, value in raw.items():
         check_known(key, fields, f"a key of [{dotted(path)}]" if path else "a key of a design", (*path, key))
-        plain = float(value) if isinstance(value, Decimal) else str(value) if isinstance(value, date) else value
+        plain: object = value
+        if isinstance(value, Decimal):
+            plain = float(value)
+        elif isinstance(value, date):
+            plain = str(value)
         try:
             members[fields[key].name] = value if fields[key].type is Any else msgspec.convert(plain, fields[key].type)
         except msgspec.ValidationError as error:
+            # Reword msgspec's message in TOML's terms.
             problem = str(error).replace("`", "").replace("object", "table").replace(" | null", "").split(" - at ")[0]
             raise DesignError(f"{key} is not valid: {problem[0].lower()}{problem[1:200]}.", (*path, key)) from None
     for key, field in fields.items():
@@ -57,7 +63,7 @@ def section(raw: object, kind: type[_Section], path: KeyPath) -> _Section:
 
 
 def value_of(raw: object, path: KeyPath) -> AttributeValue:
-    """A TOML value as an attribute value. Raises DesignError."""
+    """Convert a TOML value to a DynamoDB attribute value. Raises DesignError."""
     try:
         return canonical_value(typed_value(_plain(raw), tags=True))
     except ApiError as error:
@@ -67,6 +73,7 @@ def value_of(raw: object, path: KeyPath) -> AttributeValue:
 
 
 def _plain(raw: object) -> object:
+    """Convert a TOML value to the JSON that `typed_value` takes, in which a tag such as $M gives a type."""
     match raw:
         case bool() | str():
             return raw
@@ -84,13 +91,14 @@ def _plain(raw: object) -> object:
 
 
 def comparisons_of(raw: dict[str, Any], known: Collection[str], path: KeyPath) -> Comparisons:
-    """The table `where` or `when`. Raises DesignError."""
+    """Parse the conditions of `where` or `when`. Raises DesignError."""
     for name in raw:
         check_known(name, known, "an attribute of its entity", (*path, name))
     return {name: _comparison(each, (*path, name)) for name, each in raw.items()}
 
 
 def _comparison(raw: Any, path: KeyPath) -> Comparison:
+    """Parse a table with one operator, or a bare value, which means equality."""
     if not isinstance(raw, dict) or any(key.startswith("$") for key in raw):
         return Comparison("=", (value_of(raw, path),))
     if len(raw) != 1:
@@ -103,6 +111,6 @@ def _comparison(raw: Any, path: KeyPath) -> Comparison:
         raise DesignError("between needs a lower and an upper bound of one type.", path)
     if operator == "begins_with" and not values[0].get("S"):
         raise DesignError("begins_with needs a string that is not empty.", path)
-    if operator != "=" and compare(values[0], values[0]) is None:
+    if operator != "=" and compare(values[0], values[0]) is None:  # the type has no order
         raise DesignError(f"{operator} needs a string, a number or a binary value.", path)
     return Comparison(operator, values)

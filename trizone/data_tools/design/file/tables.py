@@ -1,4 +1,7 @@
-"""Reads the sections [tables.NAME] and their indexes."""
+"""Parses the sections [tables.NAME] of a design file, with their indexes (docs/using/design-file.md).
+
+A table's entities are the kinds of items in it. Each `path` is the position in the file that a DesignError reports.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +45,7 @@ class _IndexSection(msgspec.Struct):
 
 
 def table_of(name: str, raw: object, entities: list[Entity]) -> Table:
-    """The types of its keys follow from its entities. Raises DesignError."""
+    """Parse and validate a table's section. The types of its keys follow from its entities. Raises DesignError."""
     path = ("tables", name)
     given = section(raw, _TableSection, path)
     if (given.read_units is None) != (given.write_units is None):
@@ -55,7 +58,12 @@ def table_of(name: str, raw: object, entities: list[Entity]) -> Table:
         check_known(given.time_to_live, _names(entities), "an attribute of the table", (*path, "time_to_live"))
     built = [(_index(each, index, given, (*path, "indexes", each)), index.local) for each, index in indexes.items()]
     table = Table(
-        *(0, name, 0, types, KeySchema((given.partition_key,), _listed(given.sort_key)), 0.0),
+        id=0,
+        name=name,
+        schema_version=0,
+        attribute_types=types,
+        keys=KeySchema((given.partition_key,), _listed(given.sort_key)),
+        created=0.0,
         billing="PROVISIONED" if given.read_units else "PAY_PER_REQUEST",
         throughput=Throughput(given.read_units or 0, given.write_units or 0),
         local_indexes=tuple(index for index, is_local in built if is_local),
@@ -64,7 +72,8 @@ def table_of(name: str, raw: object, entities: list[Entity]) -> Table:
         table_class="STANDARD_INFREQUENT_ACCESS" if given.infrequent_access else "",
     )
     try:
-        shapes()["CreateTable"].validate(request := table_request(table))
+        request = table_request(table)
+        shapes()["CreateTable"].validate(request)
         check_key_order(request["KeySchema"])
         check_indexes(request, list(types))
     except ApiError as error:
@@ -81,6 +90,7 @@ def _names(entities: list[Entity]) -> set[str]:
 
 
 def _keys(table: _TableSection, indexes: dict[str, _IndexSection], path: KeyPath) -> Iterator[tuple[str, KeyPath]]:
+    """Yield each key attribute of the table and its indexes, with its position in the file."""
     owners: dict[KeyPath, _TableSection | _IndexSection] = {path: table}
     owners |= {(*path, "indexes", name): index for name, index in indexes.items()}
     for place, owner in owners.items():
@@ -89,6 +99,7 @@ def _keys(table: _TableSection, indexes: dict[str, _IndexSection], path: KeyPath
 
 
 def _type(key: str, table: _TableSection, entities: list[Entity], path: KeyPath) -> ScalarType:
+    """Return a key's type: the declared one, the one that the entities agree on, or S."""
     if key in table.types or not entities:
         return table.types.get(key, "S")
     check_known(key, _names(entities), "an attribute of the table's entities", path)
@@ -106,7 +117,8 @@ def _index(name: str, given: _IndexSection, table: _TableSection, path: KeyPath)
         raise DesignError("Only a global index of a provisioned table has units of its own.", path)
     keys = KeySchema(_listed(given.partition_key or table.partition_key), _listed(given.sort_key))
     units = Throughput(given.read_units or table.read_units or 0, given.write_units or table.write_units or 0)
-    units = Throughput() if given.local else units
+    if given.local:
+        units = Throughput()
     if isinstance(given.projection, str):
         return Index(name, keys, given.projection, throughput=units)
     return Index(name, keys, "INCLUDE" if given.projection else "KEYS_ONLY", tuple(given.projection), units)

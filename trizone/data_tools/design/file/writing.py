@@ -16,10 +16,11 @@ _BARE_KEY: Final = re.compile(r"[A-Za-z0-9_-]+")
 _ESCAPES: Final = {'"': '\\"', "\\": "\\\\", "\n": "\\n", "\r": "\\r", "\t": "\\t"}
 _GROUPED_MIN: Final = 10_000
 _GROUPED_KEYS: Final = ("count", "distinct", "per_second", "read_units", "write_units")
+"""The keys whose numbers get digit separators from `_GROUPED_MIN` on."""
 
 
 def toml_text(document: Mapping[str, Any], comments: Mapping[KeyPath, str] = {}) -> str:
-    """The file of a document that `design_of` takes. A comment stands above the section or key with its path.
+    """Return the TOML of a document that `design_of` takes. A comment goes above the section or key with its path.
 
     Members that are None are left out. Raises TypeError for a value that TOML lacks.
     """
@@ -27,7 +28,7 @@ def toml_text(document: Mapping[str, Any], comments: Mapping[KeyPath, str] = {})
 
 
 def plain_value(value: AttributeValue) -> Any:
-    """A canonical value as it stands in `items`, `choices`, `where` or `set`."""
+    """Convert a canonical DynamoDB value to its form in `items`, `choices`, `where` or `set`."""
     ((kind, content),) = value.items()
     match kind:
         case "S" | "BOOL":
@@ -46,23 +47,24 @@ def plain_value(value: AttributeValue) -> Any:
 
 
 def plain_item(item: Item) -> dict[str, Any]:
-    """An element of `items`."""
+    """Convert a DynamoDB item to an element of an entity's `items`."""
     return {name: plain_value(value) for name, value in item.items()}
 
 
 def constant(value: AttributeValue) -> Any:
-    """A member of `attributes` that always has this value. There a string is a template, and a table is a rule."""
+    """Return the member of `attributes` for a constant. There a string is a template, and a table is a rule."""
     if "S" in value:
         return template_literal(value["S"])
     return {"value": plain_value(value)} if "M" in value else plain_value(value)
 
 
 def template_literal(text: str) -> str:
-    """The text as a part of a template or a format."""
+    """Escape the text for use in a template or a format."""
     return text.replace("{", "{{").replace("}", "}}")
 
 
 def _section(path: KeyPath, table: Mapping[str, Any], comments: Mapping[KeyPath, str]) -> Iterator[str]:
+    """Yield the lines of a section, and then those of its subsections."""
     inner = {key: value for key, value in table.items() if isinstance(value, Mapping) and _is_section((*path, key))}
     own = {key: value for key, value in table.items() if key not in inner and value is not None}
     if own or not inner or path in comments:
@@ -73,7 +75,10 @@ def _section(path: KeyPath, table: Mapping[str, Any], comments: Mapping[KeyPath,
     for key, value in own.items():
         yield from _comment(comments.get((*path, key), ""))
         if key == "items" and len(path) == 2 and isinstance(value, list) and value:
-            yield from ("items = [", *(f"  {_inline(item)}," for item in value), "]")
+            yield "items = ["
+            for item in value:
+                yield f"  {_inline(item)},"
+            yield "]"
         else:
             yield _member(key, value)
     for key, value in inner.items():
@@ -81,6 +86,7 @@ def _section(path: KeyPath, table: Mapping[str, Any], comments: Mapping[KeyPath,
 
 
 def _is_section(path: KeyPath) -> bool:
+    """Return whether the table at this path gets a [header], rather than being written inline."""
     match path:
         case (_,) | ("tables" | "entities" | "patterns", _) | ("entities", _, "attributes"):
             return True
@@ -95,7 +101,8 @@ def _comment(text: str) -> list[str]:
 
 def _member(key: str, value: object) -> str:
     is_grouped = key in _GROUPED_KEYS and type(value) is int and value >= _GROUPED_MIN
-    return f"{_key(key)} = {f'{value:_}' if is_grouped else _inline(value)}"
+    text = f"{value:_}" if is_grouped else _inline(value)
+    return f"{_key(key)} = {text}"
 
 
 def _inline(value: object) -> str:
