@@ -1,6 +1,9 @@
-"""The seed's loader as the launcher starts it: python -m trizone.cli.seed_loader SEED DATA ENDPOINT [append].
+"""The process that loads a cluster's seed, its initial data, for `trizone up`. The launcher starts it as:
 
-With a template's path and options after these, it loads that template's seeds.
+    python -m trizone.cli.seed_loader SEED DATA ENDPOINT APPEND [TEMPLATE OPTION...]
+
+DATA is the cluster's data directory. APPEND is empty unless the seed may write to tables that have items. With a stack
+template and its options, it loads the seed files that the template names.
 """
 
 from __future__ import annotations
@@ -24,12 +27,15 @@ if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the launcher ends it
     seed, data, url, append, *template = sys.argv[1:]
     try:
-        endpoint, files = parse_endpoint(url), None
+        endpoint = parse_endpoint(url)
+        files = None
         if template:
             from trizone.cli.stacks.actions import seeds_of
             from trizone.cli.stacks.commands import template_parser
 
-            files = seeds_of(RouterClient(endpoint), template_parser(argparse.ArgumentParser()).parse_args(template))
+            client = RouterClient(endpoint)
+            arguments = template_parser(argparse.ArgumentParser()).parse_args(template)
+            files = seeds_of(client, arguments)
         seed_cluster(Path(seed), Path(data), endpoint, print_progress_to_stderr, append=bool(append), files=files)
     except ApiError as error:
         sys.exit(str(client_error(error, f" {ADVICE}" if error.type in UNSIGNED else "")))

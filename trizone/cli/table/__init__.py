@@ -1,1 +1,4 @@
-"""`trizone table`. Start reading at `commands.py`."""
+"""The subcommands of `trizone table`, which describe, delete, import, export, copy and backfill tables.
+
+They parse options and print; `trizone.data_tools` does the bulk work. Start reading at `commands.py`.
+"""

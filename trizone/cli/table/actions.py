@@ -46,7 +46,8 @@ def delete_table(arguments: argparse.Namespace) -> None:
     """Delete a table of Trizone. If it may have items, ask first, unless --delete-items is given."""
     if arguments.endpoint and server_kind(arguments.endpoint.host, {}) == "aws":
         _refuse(f"{arguments.endpoint} is DynamoDB on AWS")
-    cluster, name = client_for(arguments), arguments.table
+    cluster = client_for(arguments)
+    name = arguments.table
     with cluster.api() as client:
         if server_kind(client.endpoint.host, cluster.router.headers) != "trizone":
             _refuse(f"The server at {client.endpoint} is not Trizone")
@@ -70,6 +71,7 @@ def _refuse(reason: str, advice: str = "") -> NoReturn:
 
 
 def _described(client: RouterClient, name: str) -> dict[str, Any]:
+    """Return the table's description. If there is no such table, raise CommandError with the closest name."""
     try:
         return dict(client.call("DescribeTable", TableName=name)["Table"])
     except ApiError as error:
@@ -95,7 +97,10 @@ def _may_have_items(client: RouterClient, name: str) -> bool:
 
 
 def _settings(described: dict[str, Any], spec: TableSpec) -> Iterator[tuple[str, object]]:
-    table, ttl, tags = described["Table"], described.get("TimeToLiveDescription"), described.get("Tags")
+    """Yield the label and the value of each setting to print."""
+    table = described["Table"]
+    ttl = described.get("TimeToLiveDescription")
+    tags = described.get("Tags")
     units = f"{spec.throughput.read} read and {spec.throughput.write} write units"
     yield "status", table["TableStatus"]
     yield "partition key", _typed(spec.key(role="HASH"))
@@ -117,9 +122,10 @@ def _indexes(table: dict[str, Any], spec: TableSpec) -> Iterator[tuple[object, .
     for member, kind in _INDEX_KINDS.items():
         for described in table.get(member, ()):
             index = spec.indexes[described["IndexName"]]
-            keys = _typed(spec.key(index.name, "HASH")), _typed(spec.key(index.name, "RANGE"))
+            partition_key = _typed(spec.key(index.name, "HASH"))
+            sort_key = _typed(spec.key(index.name, "RANGE"))
             projection = f"{index.projection} {', '.join(index.non_key_attributes)}"
-            yield index.name, kind, described.get("IndexStatus"), *keys, projection
+            yield index.name, kind, described.get("IndexStatus"), partition_key, sort_key, projection
 
 
 def _typed(key: dict[str, Any]) -> str:

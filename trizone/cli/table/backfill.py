@@ -1,4 +1,7 @@
-"""Runs a backfill, its dry run or its undo with the command's options, and prints its progress and result."""
+"""Runs `trizone table backfill` and `undo-backfill`, and prints their progress and results.
+
+A backfill changes every item of a live table. `trizone.data_tools.backfill` does the work.
+"""
 
 from __future__ import annotations
 
@@ -40,13 +43,16 @@ from trizone.toolkit.terminal.text import can_ask, is_confirmed, printable, prog
 
 LOG_INTERVAL_S: Final = 30.0
 REMAINING_CODE: Final = 3
+"""The exit code if nothing failed, but the final pass found items that still need the change."""
+_ATTRIBUTES_SHOWN: Final = 10
 
 
 def backfill(arguments: argparse.Namespace) -> int:
     """Run the command, and return its exit code. Raises CommandError and ClientError."""
     if arguments.sample is not None and not (arguments.dry_run or arguments.ask):
         raise CommandError("--sample only limits a dry run or --ask; add --dry-run.")
-    show, stop = _ProgressPrinter(), BackfillStop()
+    show = _ProgressPrinter()
+    stop = BackfillStop()
     transform = _transform(arguments, show)
     options = _options(arguments)._replace(allow_removal=arguments.allow_removal, segments=arguments.segments)
     with closing(_client(arguments, stop, show)) as client:
@@ -65,7 +71,8 @@ def backfill(arguments: argparse.Namespace) -> int:
 
 def undo_backfill(arguments: argparse.Namespace) -> int:
     """Run `undo-backfill`, and return its exit code. Raises CommandError and ClientError."""
-    show, stop = _ProgressPrinter(), BackfillStop()
+    show = _ProgressPrinter()
+    stop = BackfillStop()
     choices = UndoOptions(arguments.file, arguments.whole_items, arguments.moved, arguments.dry_run)
     with closing(_client(arguments, stop, show)) as client:
         counts = BackfillUndo(client, stop, _options(arguments), choices, show).run()
@@ -100,6 +107,7 @@ def _confirm(table: str) -> None:
 
 
 def _client(arguments: argparse.Namespace, stop: BackfillStop, show: ProgressCallback) -> EndpointClient:
+    """Return the command's client, which cannot write in a dry run. Also make SIGTERM act like Ctrl-C."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that it saves the checkpoint
     endpoint, identity, variables = _access(arguments)
     return EndpointClient(
@@ -119,21 +127,23 @@ def _access(arguments: argparse.Namespace) -> tuple[Endpoint, Identity, dict[str
 
     Neither AWS_ENDPOINT_URL nor a profile chooses the endpoint.
     """
-    target, variables = locate(arguments), dict[str, str]()
+    target = locate(arguments)
+    variables: dict[str, str] = {}
     if isinstance(target, Endpoint) and (target.scheme or target.port == 443):
         endpoint = target._replace(scheme=target.scheme or "https")
     elif (arguments.aws or arguments.profile) and not arguments.endpoint:
         raise CommandError("--aws and --profile only choose credentials; name the endpoint with --endpoint.")
     else:
         cluster = connect(target, {"AWS_SESSION_TOKEN": ""})  # only `identity_for` may hand it out
-        endpoint, variables = cluster.endpoint(), dict(cluster.router.variables)
+        endpoint = cluster.endpoint()
+        variables = dict(cluster.router.variables)
     region = arguments.region or variables.get("AWS_REGION")
     identity = identity_for(endpoint, region, None, arguments.profile, aws=arguments.aws)
     return endpoint, identity, variables
 
 
 class _ProgressPrinter:
-    """Like `print_progress`, but it cuts a status to the terminal's width, and logs one now and then to a file."""
+    """A progress callback that cuts a status to the terminal's width, or without a terminal logs one at intervals."""
 
     def __init__(self) -> None:
         self._logged = time.monotonic()
@@ -150,6 +160,7 @@ class _ProgressPrinter:
 
 
 def _print_result(result: BackfillResult) -> int:
+    """Print the counts of a finished backfill, and return the exit code."""
     checkpoint, remaining, failed, is_resumed = result
     advice = " Correct the cause of the failures, and run" if failed else " Run"
     print(f"{printable(checkpoint.subject.table)}: {checkpoint.summary()}; {checkpoint.write_units:,.0f} write units.")
@@ -158,13 +169,19 @@ def _print_result(result: BackfillResult) -> int:
         f"The final pass read {checkpoint.scanned:,} items, of which {remaining:,} still need the change."
         + (f"{advice} the command again for them." if remaining else "")
     )
-    return 1 if failed else REMAINING_CODE if remaining else 0
+    if failed:
+        return 1
+    return REMAINING_CODE if remaining else 0
 
 
 def _print_dry_run(result: DryRunResult, options: BackfillOptions) -> int:
+    """Print the examples and the estimate, and return the exit code."""
     for key, outcome in result.examples:
-        for line in _change_lines(outcome.change) if outcome.change else [failure_line(key, outcome.error)]:
-            print(printable(line))
+        if outcome.change:
+            for line in _change_lines(outcome.change):
+                print(printable(line))
+        else:
+            print(printable(failure_line(key, outcome.error)))
     print(*estimate_lines(result.sample, result.estimate, options), sep="\n")
     return 1 if result.sample.count("failed") else 0
 
@@ -172,10 +189,10 @@ def _print_dry_run(result: DryRunResult, options: BackfillOptions) -> int:
 def _change_lines(change: GuardedChange) -> Iterator[str]:
     """Yield the key, and the first attributes that differ."""
     yield key_text(change.request["Key"])[:300]
-    for name in change.names[:10]:
+    for name in change.names[:_ATTRIBUTES_SHOWN]:
         yield f"  {name[:100]}: {_value_text(change.old.get(name))} -> {_value_text(change.new.get(name))}"
-    if change.names[10:]:
-        yield f"  and {len(change.names) - 10} more"
+    if len(change.names) > _ATTRIBUTES_SHOWN:
+        yield f"  and {len(change.names) - _ATTRIBUTES_SHOWN} more"
 
 
 def estimate_lines(sample: BackfillCheckpoint, estimate: Estimate, options: BackfillOptions) -> Iterator[str]:

@@ -77,7 +77,8 @@ def add_backfill_commands(table: Parser) -> None:
 
 
 def _add_limits_and_target(command: Parser) -> None:
-    add, units = command.add_argument, number_between(1, 10**9)
+    add = command.add_argument
+    units = number_between(1, 10**9)
     add(
         "--write-units",
         type=units,

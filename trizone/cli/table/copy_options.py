@@ -1,4 +1,4 @@
-"""The options of `trizone table copy`."""
+"""Defines `trizone table copy`, and passes its options to `trizone.data_tools.loading.copying`."""
 
 from __future__ import annotations
 
@@ -76,11 +76,13 @@ def _key(text: str) -> str:
 
 
 def _copy(arguments: argparse.Namespace) -> int:
+    """Copy the tables, and return the exit code: 1 if anything was left out."""
     from trizone.data_tools.loading.copy_source import CopySource
     from trizone.data_tools.loading.copying import CopyOptions, copy_tables
     from trizone.toolkit.client.identity import identity_for, is_local
 
-    endpoint, units = arguments.source, arguments.read_units
+    endpoint = arguments.source
+    units = arguments.read_units
     if units is None:
         units = 0 if is_local(endpoint.host) else REMOTE_READ_UNITS
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that it says how far it came
@@ -95,8 +97,9 @@ def _copy(arguments: argparse.Namespace) -> int:
         identity = identity_for(
             endpoint, arguments.from_region, arguments.from_key, arguments.from_profile, aws=arguments.aws
         )
+        subject_hash = zlib.crc32(json.dumps(subject).encode())
         options = CopyOptions(
-            arguments.checkpoint or Path(f"trizone-copy-{zlib.crc32(json.dumps(subject).encode()):010}.json"),
+            arguments.checkpoint or Path(f"trizone-copy-{subject_hash:010}.json"),
             arguments.tables,
             arguments.name,
             append=arguments.append,

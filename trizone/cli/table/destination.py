@@ -25,9 +25,9 @@ def add_destination(command: argparse.ArgumentParser, url: Callable[[str], Endpo
 def destination_for(
     arguments: argparse.Namespace, announce: Callable[[Endpoint], None] = lambda _: None
 ) -> Iterator[RouterClient]:
-    """Give a client of the destination that the options name. Raises CommandError and ClientError.
+    """Yield a client of the destination that the options name. Raises CommandError and ClientError.
 
-    `announce` gets the endpoint first. Without --write-to-aws, a name of AWS is refused before it is even looked up.
+    `announce` gets the endpoint first. Without --write-to-aws, an AWS host name is refused before it is resolved.
     """
     from trizone.toolkit.client.destination import check_not_aws, warn_unless_trizone
 

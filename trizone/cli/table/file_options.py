@@ -1,4 +1,4 @@
-"""The options of `trizone table export` and `trizone table import`."""
+"""Defines `trizone table export` and `trizone table import`. `trizone.data_tools.loading` does the work."""
 
 from __future__ import annotations
 
