@@ -1,4 +1,7 @@
-"""The process that `worker.import_in_worker` starts: python -m trizone.data_tools.loading PARENT_PID."""
+"""The process that `worker.import_in_worker` starts: python -m trizone.data_tools.loading PARENT_PID.
+
+It reads an `ImportJob` from standard input, and writes its progress and result to standard output as JSON lines.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ from trizone.toolkit.terminal.progress import ProgressEvent
 from trizone.toolkit.terminal.text import printable
 
 TEXT_LENGTH_MAX: Final = 2_000
-"""A message may quote a whole record."""
+"""Messages are cut to this length, because one may quote a whole record."""
 
 
 def _send(message: WorkerMessage) -> None:
@@ -33,6 +36,7 @@ def _send_progress(event: ProgressEvent) -> None:
 
 
 def _run(job: ImportJob) -> WorkerMessage:
+    """Run the import, and return the last message: its result or its error."""
     try:
         check_not_aws(job.endpoint)
         with closing(RouterClient(job.endpoint, job.variables)) as client:
@@ -46,6 +50,11 @@ def _run(job: ImportJob) -> WorkerMessage:
     return WorkerMessage(error=printable(sentence[:TEXT_LENGTH_MAX]))
 
 
+def _read_job() -> ImportJob:
+    """Decode the job on standard input. The hook turns strings into paths."""
+    return msgspec.json.decode(sys.stdin.buffer.read(), type=ImportJob, dec_hook=lambda kind, text: kind(text))
+
+
 if __name__ == "__main__":
     end_with_parent(int(sys.argv[1]))
-    _send(_run(msgspec.json.decode(sys.stdin.buffer.read(), type=ImportJob, dec_hook=lambda kind, text: kind(text))))
+    _send(_run(_read_job()))

@@ -32,19 +32,30 @@ ARCHIVE: Final = re.compile(r".+\.(zip|tgz|tbz2|tar(\.(gz|bz2|xz))?)", re.IGNORE
 UNPACKED_BYTES_MAX: Final = 4 << 30
 FOLDER_DEPTH_MAX: Final = 100
 HEADER_BYTES_MAX: Final = 1 << 20
-"""Of one member of a tar archive, with its long name and extended attributes."""
+"""The limit on the header of one tar member, with its long name and extended attributes."""
 HEADERS_BYTES_MAX: Final = 16 << 20
-"""Of all members, beyond the `_USUAL_HEADER_BYTES` of each."""
+"""The limit on the headers of all members together, beyond the `_USUAL_HEADER_BYTES` of each."""
 GLOBAL_ATTRIBUTES_MAX: Final = 100
-"""Of a tar archive. `tarfile` copies them for each member."""
+"""The limit on a tar archive's global attributes. `tarfile` copies them for each member."""
 PADDING_BYTES_MAX: Final = 64 << 20
 
 _USUAL_HEADER_BYTES: Final = 4 << 10
 _PIECE_BYTES: Final = 1 << 20
 _DAMAGE: Final = (
-    *(tarfile.TarError, zipfile.BadZipFile, zlib.error, lzma.LZMAError, FileError),
-    *(EOFError, OSError, RuntimeError, ValueError, LookupError, OverflowError, MemoryError),
+    tarfile.TarError,
+    zipfile.BadZipFile,
+    zlib.error,
+    lzma.LZMAError,
+    FileError,
+    EOFError,
+    OSError,
+    RuntimeError,
+    ValueError,
+    LookupError,
+    OverflowError,
+    MemoryError,
 )
+"""The exceptions that a damaged archive may cause."""
 
 _Member: TypeAlias = tuple[str, int, Iterator[bytes] | None]
 """A name, a size and, for a regular file, the pieces of its content."""
@@ -75,16 +86,19 @@ def unpacked(path: Path, warn: Callable[[str], None]) -> Iterator[Path]:
 
 
 def _unpack(members: Iterator[_Member], folder: Path) -> None:
+    """Write the regular files below `folder`, which no name can escape. Raises ValueError beyond a limit."""
     room = min(UNPACKED_BYTES_MAX, shutil.disk_usage(folder).free // 2)
     limit = f"it has more than {MEMBERS_MAX:,} files or {room >> 20:,} MB, so unpack it yourself"
     for count, (name, size, content) in enumerate(members):
-        if (room := room - size) < 0 or count >= MEMBERS_MAX:
+        room -= size
+        if room < 0 or count >= MEMBERS_MAX:
             raise ValueError(limit)
         parts = [part for part in PurePosixPath(name.replace("\\", "/")).parts if part.strip("/") not in ("", "..")]
         if len(parts) > FOLDER_DEPTH_MAX:
             raise ValueError(f"its folders are nested more than {FOLDER_DEPTH_MAX} deep")
         if parts and content:
-            (target := folder.joinpath(*parts)).parent.mkdir(parents=True, exist_ok=True)
+            target = folder.joinpath(*parts)
+            target.parent.mkdir(parents=True, exist_ok=True)
             with target.open("wb") as file:
                 file.writelines(content)
 
@@ -92,15 +106,18 @@ def _unpack(members: Iterator[_Member], folder: Path) -> None:
 def _zip_members(file: IO[bytes]) -> Iterator[_Member]:
     with CheckedZip(file) as archive:
         for entry in archive.infolist():
-            archive.open(entry).close()  # also a folder, whose name may be the damaged one of a file
+            archive.open(entry).close()  # verifies the header: a folder may be a file with a damaged name
             yield entry.filename, entry.file_size, None if entry.is_dir() else archive.pieces(entry)
 
 
 def _tar_members(file: io.BufferedReader, warn: Callable[[str], None]) -> Iterator[_Member]:
-    stream, spare = _TarStream(_decompressed(file)), HEADERS_BYTES_MAX
+    """Yield the members of a tar archive in bounded memory, and then verify its end."""
+    stream = _TarStream(_decompressed(file))
+    spare = HEADERS_BYTES_MAX
     with tarfile.open(fileobj=cast("IO[bytes]", stream), mode="r:") as tar:
         while member := tar.next():
-            spare += _USUAL_HEADER_BYTES - (HEADER_BYTES_MAX - stream.allowance)
+            header_bytes = HEADER_BYTES_MAX - stream.allowance
+            spare += _USUAL_HEADER_BYTES - header_bytes
             if spare < 0 or len(tar.pax_headers) > GLOBAL_ATTRIBUTES_MAX:
                 raise ValueError("its headers have too many attributes, so unpack it yourself")
             if member.size < 0:
@@ -117,6 +134,7 @@ def _tar_members(file: io.BufferedReader, warn: Callable[[str], None]) -> Iterat
 
 
 def _decompressed(file: io.BufferedReader) -> io.BufferedIOBase:
+    """Return a reader of the file's content. Its first bytes decide how it is decompressed."""
     start = file.peek(10)
     if re.match(rb"BZh[1-9]1AY", start):
         return bz2.BZ2File(file)
@@ -128,10 +146,11 @@ def _decompressed(file: io.BufferedReader) -> io.BufferedIOBase:
 
 
 class _XzStreams(io.RawIOBase):
-    """The content of an xz file. Zeros may follow each stream, as from bsdtar, and `LZMAFile` takes those for a cut."""
+    """An xz reader that accepts zeros after each stream. bsdtar writes them, and `LZMAFile` reports truncation."""
 
     def __init__(self, file: IO[bytes]) -> None:
-        self._file, self._stream = file, lzma.LZMADecompressor(lzma.FORMAT_XZ)
+        self._file = file
+        self._stream = lzma.LZMADecompressor(lzma.FORMAT_XZ)
 
     def readable(self) -> bool:
         return True
@@ -141,7 +160,9 @@ class _XzStreams(io.RawIOBase):
         while not data:
             if self._stream.eof:
                 pieces = chain([self._stream.unused_data], iter(partial(self._file.read, _PIECE_BYTES), b""))
-                if not (packed := next(filter(None, (each.lstrip(b"\0") for each in pieces)), b"")):
+                unpadded = (piece.lstrip(b"\0") for piece in pieces)
+                packed = next(filter(None, unpadded), b"")
+                if not packed:  # no further stream follows
                     break
                 self._stream = lzma.LZMADecompressor(lzma.FORMAT_XZ)
             elif not self._stream.needs_input:
@@ -192,5 +213,6 @@ class _TarStream:
             raise ValueError("a header is damaged")
         length = 0
         while piece := self._content.read(_PIECE_BYTES):
-            if piece.strip(b"\0") or (length := length + len(piece)) > PADDING_BYTES_MAX:
+            length += len(piece)
+            if piece.strip(b"\0") or length > PADDING_BYTES_MAX:
                 raise ValueError("it goes on after its end marker, so it is damaged or several archives in one")

@@ -1,4 +1,7 @@
-"""How far a copy has come. `trizone.toolkit.local.checkpoint_format` describes the file around a `CopyCheckpoint`."""
+"""Saves the progress of `trizone table copy`, so that an interrupted copy can resume.
+
+The file holds a `CopyCheckpoint`, in the format of `trizone.toolkit.local.checkpoint_format`.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +20,15 @@ from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 
 FORMAT: Final = 1
 _OTHER_BYTES_MAX: Final = 16 << 20
+"""The size limit for the checkpoints that `SavedCopy.nearby` reads."""
 
 
 class ItemCounts(msgspec.Struct, omit_defaults=True):
-    """What became of the items. `kept` ones were in the copy already. `expired` and `unindexed` ones were copied."""
+    """The numbers of items by outcome.
+
+    `kept` items were in the destination already. `expired` items, and `unindexed` ones that do not fit the key of an
+    index, were copied nevertheless.
+    """
 
     copied: int = 0
     kept: int = 0
@@ -35,7 +43,9 @@ class ItemCounts(msgspec.Struct, omit_defaults=True):
 
 
 class TableProgress(msgspec.Struct, omit_defaults=True):
-    """One table's copy. The ids are from `identity_of`; `destination_id` is empty while the table is being created.
+    """The progress of one table's copy.
+
+    The ids are from `schema.identity_of`; `destination_id` is empty while the table is being created.
 
     In the stage "items", all items up to the key `after` are finished and counted. If a copy has `created` the table,
     the stage "schema" then adds what CreateTable left out. `lacking` names what the destination refused of that.
@@ -51,7 +61,7 @@ class TableProgress(msgspec.Struct, omit_defaults=True):
 
 
 class CopyCheckpoint(msgspec.Struct):
-    """`subject` is what the command line names. `tables` has the copies that were begun, by their names."""
+    """The file's content: the table names on the command line (`subject`), and the progress of each begun table."""
 
     subject: list[str]
     tables: dict[str, TableProgress] = {}
@@ -65,8 +75,11 @@ class SavedCopy:
     """
 
     def __init__(self, path: Path, subject: list[str], on_progress: ProgressCallback, *, is_optional: bool) -> None:
-        self.path, self._checkpoint = path, CopyCheckpoint(subject)
-        self._on_progress, self._is_optional, self._has_warned = on_progress, is_optional, False
+        self.path = path
+        self._checkpoint = CopyCheckpoint(subject)
+        self._on_progress = on_progress
+        self._is_optional = is_optional
+        self._has_warned = False
         self._file: CheckpointFile | None = None
         self.can_resume = False
         try:
@@ -81,7 +94,10 @@ class SavedCopy:
 
     def load(self, *, restart: bool) -> None:
         """Read the file, if there is one. A restart only keeps which tables still wait for a part of their schema."""
-        if self._file is None or (data := self._file.read()) is None:
+        if self._file is None:
+            return
+        data = self._file.read()
+        if data is None:
             return
         try:
             saved = decode_progress(data, CopyCheckpoint, FORMAT)
@@ -96,7 +112,8 @@ class SavedCopy:
         elif saved.subject != self._checkpoint.subject:
             raise self._file.unusable("is for a copy of other tables")
         else:
-            self._checkpoint, self.can_resume = saved, True
+            self._checkpoint = saved
+            self.can_resume = True
 
     def nearby(self) -> Iterator[tuple[Path, TableProgress]]:
         """Yield the tables' progress in this checkpoint and in the readable ones with default names beside it."""
@@ -126,6 +143,7 @@ class SavedCopy:
                 self._file.close()
 
     def _failed(self, error: CommandError) -> None:
+        """Raise the error, or warn once if the copy can go on without the file."""
         if not self._is_optional or isinstance(error, CheckpointInUseError):
             raise error
         if not self._has_warned:

@@ -29,15 +29,20 @@ UNFINISHED_TAG: Final = "trizone:unfinished-copy"
 
 
 def unfinished_tag(source_id: str) -> dict[str, str]:
-    """Return the tag for a copy of this source. As in `is_still_table`, a TableId decides by itself."""
-    return {"Key": UNFINISHED_TAG, "Value": str(zlib.crc32("".join(source_id.split()[:1]).encode()))}
+    """Return the tag for a copy of this source. Only the id's first word counts: the TableId, if there is one."""
+    words = source_id.split()
+    first_word = words[0] if words else ""
+    return {"Key": UNFINISHED_TAG, "Value": str(zlib.crc32(first_word.encode()))}
 
 
 class CopyDestination:
-    """The table `name`, whose source has `schema`. Its methods raise ApiError and CommandError."""
+    """The table that a copy writes to. `schema` is that of its source. Its methods raise ApiError and CommandError."""
 
     def __init__(self, client: RouterClient, name: str, schema: TableSpec) -> None:
-        self.client, self.name, self.schema = client, name, schema
+        self.client = client
+        self.name = name
+        self.schema = schema
+        # The schema of the first step. A ceiling of -1 means none.
         self._bare = replace(schema, global_indexes=(), vector_indexes=(), on_demand_read=-1, on_demand_write=-1)
         self._may_be_tagged = self._bare != schema or bool(schema.ttl_attribute)
 
@@ -48,8 +53,9 @@ class CopyDestination:
         return None
 
     def check_identity(self, identity: str) -> dict[str, Any]:
-        """Return the table's description, if it is still the one that `identity_of` gave this for."""
-        if (table := self.describe()) is None or identity_of(table) != identity:
+        """Return the table's description, or raise CommandError if it no longer has this identity."""
+        table = self.describe()
+        if table is None or identity_of(table) != identity:
             raise CommandError(f"The table {self.name} at {self.client.endpoint} was deleted during the copy.", code=1)
         return table
 
@@ -66,7 +72,8 @@ class CopyDestination:
         try:
             while True:
                 page = self.client.call("ListTagsOfResource", request)
-                if (is_tagged := unfinished_tag(source_id) in page.get("Tags", ())) or not page.get("NextToken"):
+                is_tagged = unfinished_tag(source_id) in page.get("Tags", ())
+                if is_tagged or not page.get("NextToken"):
                     return is_tagged
                 request["NextToken"] = page["NextToken"]
         except ApiError as error:
@@ -76,7 +83,10 @@ class CopyDestination:
 
     def remove_tag(self, source_id: str, on_progress: ProgressCallback) -> None:
         """Remove the tag of an unfinished copy, or warn if it stays."""
-        if not self._may_be_tagged or (table := self.describe()) is None:
+        if not self._may_be_tagged:
+            return
+        table = self.describe()
+        if table is None:
             return
         try:
             self.client.call("UntagResource", ResourceArn=table.get("TableArn", self.name), TagKeys=[UNFINISHED_TAG])
@@ -86,7 +96,7 @@ class CopyDestination:
                 on_progress(ProgressEvent("warning", text))
 
     def create(self, source_id: str) -> None:
-        """Create the table without what `complete` adds, or with its indexes and ceilings if it may not add those."""
+        """Create the table without what `complete` adds. A user without UpdateTable gets indexes and ceilings now."""
         is_split = self._bare == self.schema or self._may_update()
         request = (self._bare if is_split else self.schema).without_unused_types().request
         if self._may_be_tagged:
@@ -99,7 +109,8 @@ class CopyDestination:
 
     def complete(self, identity: str, on_progress: ProgressCallback) -> list[str]:
         """Add and wait for what the table lacks of its schema. Return the parts that are refused, with the reasons."""
-        lacking, table = [], self._idle(identity)
+        lacking = []
+        table = self._idle(identity)
         for part, operation, request in list(self._missing(table)):
             on_progress(ProgressEvent("status", f"Adding {part} to {self.name}"))
             while True:
@@ -133,7 +144,8 @@ class CopyDestination:
 
     def _missing(self, table: dict[str, Any]) -> Iterator[tuple[str, str, dict[str, Any]]]:
         """Yield the name, the operation and the request for each part of the schema that the described table lacks."""
-        schema, present = self.schema, {each["IndexName"] for kind in _ADDED_INDEXES for each in table.get(kind, ())}
+        schema = self.schema
+        present = {each["IndexName"] for kind in _ADDED_INDEXES for each in table.get(kind, ())}
         for index in schema.global_indexes + schema.vector_indexes:
             if index.name not in present:
                 types = {name: schema.attribute_types[name] for name in index.defined_attributes}
@@ -151,7 +163,10 @@ class CopyDestination:
             yield "the time to live", "UpdateTimeToLive", {"TimeToLiveSpecification": wanted}
 
     def _change(self, operation: str, request: dict[str, Any]) -> None:
-        """Send a request that is refused when it is repeated, as a retry is after the first response was lost."""
+        """Send a request that is not idempotent.
+
+        If the first response is lost, the retry is refused. That error is ignored if the table shows the change.
+        """
         retried: list[ApiError] = []
         try:
             self.client.call(operation, request | {"TableName": self.name}, retried.append)

@@ -24,7 +24,11 @@ from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 
 
 class ItemCopy:
-    """Writes to the destination, which has the schema `actual` so far. With `keeps_items`, it replaces no item."""
+    """Writes the source's items to the destination table, and counts them in `progress`.
+
+    `actual` is the destination's current schema: a table that the copy has created gets its global indexes and its time
+    to live only after the items. With `keeps_items`, no existing item is replaced.
+    """
 
     def __init__(
         self,
@@ -35,10 +39,16 @@ class ItemCopy:
         *,
         keeps_items: bool,
     ) -> None:
-        self._destination, self._progress, self._on_progress = destination, progress, on_progress
-        self._client, self._name, self._keeps_items = destination.client, destination.name, keeps_items
+        self._destination = destination
+        self._progress = progress
+        self._on_progress = on_progress
+        self._client = destination.client
+        self._name = destination.name
+        self._keeps_items = keeps_items
         final = destination.schema if progress.created else actual
-        self._table, self._final_table, self._ttl_attribute = actual.table, final.table, final.ttl_attribute
+        self._table = actual.table
+        self._final_table = final.table
+        self._ttl_attribute = final.ttl_attribute
 
     def run(self, pages: Iterator[dict[str, Any]], on_page: Callable[[], None]) -> None:
         """Write the pages, and call `on_page` after each is in the progress. A failure closes the client."""
@@ -61,11 +71,13 @@ class ItemCopy:
 
     def _send(self, items: list[Any], pool: ThreadPoolExecutor) -> tuple[list[Future[bool | None]], ItemCounts]:
         """Start the writes of a page. A result is true for an item that was there already."""
-        counts, puts, now = ItemCounts(), list[BulkWrite](), int(time.time())
-        needle = needle_of(self._ttl_attribute)
+        counts = ItemCounts()
+        puts: list[BulkWrite] = []
+        now = int(time.time())
+        needle = needle_of(self._ttl_attribute)  # finds the attribute in an encoded item
         for item in items:
             try:
-                puts.append(put := put_of(self._table, item))
+                put = put_of(self._table, item)
             except ApiError as error:
                 if self._is_present(item):  # an earlier copy wrote it before the index was added
                     counts.copied += 1
@@ -73,7 +85,10 @@ class ItemCopy:
                     counts.refused += 1
                     self._report_refused(item, error)
                 continue
-            counts.expired += is_expired(expires_at(put.item, self._ttl_attribute, needle) or 0, now)
+            puts.append(put)
+            expiry = expires_at(put.item, self._ttl_attribute, needle) or 0
+            if is_expired(expiry, now):
+                counts.expired += 1
             try:
                 validate_index_keys(self._final_table, item)
             except ApiError:
@@ -94,6 +109,7 @@ class ItemCopy:
         return False
 
     def _put_unless_present(self, put: BulkWrite) -> bool | None:
+        """Put the item unless its key exists, and return whether it existed."""
         try:
             self._client.call(
                 "PutItem",
@@ -111,6 +127,7 @@ class ItemCopy:
     def _finish(
         self, page: dict[str, Any], sent: list[Future[bool | None]], counts: ItemCounts, on_page: Callable[[], None]
     ) -> None:
+        """Wait for a page's writes, and advance the progress past it."""
         counts.kept = sum(bool(future.result()) for future in sent)
         counts.copied -= counts.kept
         self._progress.counts.add(counts)

@@ -1,4 +1,7 @@
-"""Reads tables from any DynamoDB endpoint, within a limit on read units."""
+"""Reads the source tables of `trizone table copy` from any DynamoDB endpoint, within a limit on read units.
+
+A table is described as in a *schema file*: by the merged responses on its schema, its time to live and its tags.
+"""
 
 from __future__ import annotations
 
@@ -45,9 +48,10 @@ class CopySource(EndpointClient):
             throttling_advice="The copy waits; --read-units lowers its load.",
             on_progress=on_progress,
         )
-        self.read_units, self._now = read_units, now
+        self.read_units = read_units
+        self._now = now
         self._bucket = SharedBucket(read_units, sleep, now) if read_units else None
-        self._lacking: set[str] = set()
+        self._lacking: set[str] = set()  # the operations that the source does not implement
 
     def names(self) -> list[str]:
         """Return the names of all tables."""
@@ -56,20 +60,25 @@ class CopySource(EndpointClient):
     def describe(self, name: str) -> dict[str, Any]:
         """Return the content of a schema file, without the parts that the source lacks or refuses."""
         backoff = Backoff(0.05, 5.0)
-        while (table := self._table(name)).get("TableStatus") == "CREATING":
+        table = self._table(name)
+        while table.get("TableStatus") == "CREATING":
             self._on_progress(ProgressEvent("status", f"Waiting until the source has created {name}"))
             self.pause(backoff.next())
-        lives = self._optional("DescribeTimeToLive", "time to live", name, {"TableName": name})
+            table = self._table(name)
+        ttl_pages = self._optional("DescribeTimeToLive", "time to live", name, {"TableName": name})
         tags = self._optional("ListTagsOfResource", "tags", name, {"ResourceArn": table.get("TableArn", name)})
         return {
             "Table": table,
-            "TimeToLiveDescription": (lives and lives[0].get("TimeToLiveDescription")) or {},
+            "TimeToLiveDescription": (ttl_pages and ttl_pages[0].get("TimeToLiveDescription")) or {},
             "Tags": [tag for page in tags for tag in page.get("Tags") or ()],
         }
 
     def item_pages(self, name: str, identity: str, after: dict[str, Any] | None = None) -> Iterator[dict[str, Any]]:
-        """Yield the pages of a table behind the key `after`. Raises CommandError unless `is_still_table` holds."""
-        request, checked = {"TableName": name, **({"ExclusiveStartKey": after} if after else {})}, -math.inf
+        """Yield the pages of a table that follow the key `after`. Raises CommandError if it is recreated."""
+        request: dict[str, Any] = {"TableName": name}
+        if after:
+            request["ExclusiveStartKey"] = after
+        checked = -math.inf
         for page in paced_pages(self, request, self._bucket):
             if self._now() - checked >= IDENTITY_INTERVAL_S or not page.get("LastEvaluatedKey"):
                 if not is_still_table(self._table(name), identity):
@@ -81,6 +90,7 @@ class CopySource(EndpointClient):
         return dict(self.call("DescribeTable", {"TableName": name})["Table"])
 
     def _exchange(self, connection: HTTPConnection, *request: Any, **options: Any) -> tuple[HTTPResponse, bytes]:
+        """Send one request. Once a connection has succeeded, allow enough retries to outlast an outage."""
         if connection.sock is None:
             connection.connect()
         self.failures_max = OUTAGE_FAILURES_MAX  # only now, so that a wrong address is reported soon

@@ -1,4 +1,9 @@
-"""Copies tables, with their schemas, from another DynamoDB endpoint, and resumes such a copy."""
+"""Copies tables, with their schemas, from another DynamoDB endpoint, and resumes such a copy.
+
+All tables are checked before the first is written. Each then passes the stages "items", "schema" (which adds indexes
+and the time to live) and "done". A checkpoint file records the stages, and the *identities* of the source and the
+destination, which tell a table from another one of the same name.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +31,10 @@ _UNREADABLE: Final = ("DELETING", "ARCHIVING", "ARCHIVED", "INACCESSIBLE_ENCRYPT
 
 
 class CopyOptions(NamedTuple):
-    """No `tables` stands for all of the source's; each is a name or an ARN. `name` renames the copy of a single table.
+    """The options of `trizone table copy`.
 
-    The copy fails if it cannot write its `checkpoint` only if it `needs_checkpoint`. `restart` ignores the position.
+    `tables` has names or ARNs, and is empty for all tables. `name` renames the copy of a single table. An unwritable
+    `checkpoint` is an error only with `needs_checkpoint`. `restart` ignores the saved position.
     """
 
     checkpoint: Path
@@ -40,6 +46,8 @@ class CopyOptions(NamedTuple):
 
 
 class _TablePlan(NamedTuple):
+    """One table to copy. `original` is its name or ARN at the source, and `source_id` its identity there."""
+
     original: str
     source_id: str
     destination: CopyDestination
@@ -55,9 +63,8 @@ def copy_tables(source: CopySource, client: RouterClient, options: CopyOptions, 
         raise CommandError("--name needs exactly one TABLE.")
     client.failures_max = OUTAGE_FAILURES_MAX
     subject = [options.name or "", *sorted(set(options.tables))]
-    with closing(
-        SavedCopy(options.checkpoint, subject, on_progress, is_optional=not options.needs_checkpoint)
-    ) as saved:
+    saved = SavedCopy(options.checkpoint, subject, on_progress, is_optional=not options.needs_checkpoint)
+    with closing(saved):
         saved.load(restart=options.restart)
         try:
             return _Copy(source, client, options, saved, on_progress).run()
@@ -66,6 +73,8 @@ def copy_tables(source: CopySource, client: RouterClient, options: CopyOptions, 
 
 
 class _Copy:
+    """One run of `copy_tables`. `client` talks to the destination."""
+
     def __init__(
         self,
         source: CopySource,
@@ -74,11 +83,17 @@ class _Copy:
         saved: SavedCopy,
         on_progress: ProgressCallback,
     ) -> None:
-        self._source, self._client, self._options, self._saved = source, client, options, saved
-        self._on_progress, self._is_complete = on_progress, True
+        self._source = source
+        self._client = client
+        self._options = options
+        self._saved = saved
+        self._on_progress = on_progress
+        self._is_complete = True
 
     def run(self) -> bool:
-        plans, saved = self._plans(), self._saved
+        """Copy all tables, and return whether nothing was left out."""
+        plans = self._plans()
+        saved = self._saved
         if saved.can_resume and saved.tables:
             self._warn(f"Resuming from {saved.path}; --restart starts from the first item.")
         if self._source.read_units:
@@ -103,7 +118,8 @@ class _Copy:
 
     def _plans(self) -> list[_TablePlan]:
         """Read the schemas from the source, and check that each copy may be written."""
-        if not (originals := list(dict.fromkeys(self._options.tables)) or self._source.names()):
+        originals = list(dict.fromkeys(self._options.tables)) or self._source.names()
+        if not originals:
             raise CommandError(f"{self._source.endpoint} has no tables{self._whose()}", code=1)
         plans: dict[str, _TablePlan] = {}
         for number, original in enumerate(originals, 1):
@@ -115,9 +131,11 @@ class _Copy:
         return list(plans.values())
 
     def _plan(self, original: str) -> _TablePlan | None:
+        """Check one table, and warn of settings that its copy will lack. Return None if it is skipped."""
         if (described := self._describe(original)) is None:
             return None
-        table, own_name = described["Table"], original.rpartition("/")[2]
+        table = described["Table"]
+        own_name = original.rpartition("/")[2]
         try:
             schema = schema_of(settled(described))
         except (ApiError, ValueError, LookupError, TypeError, AttributeError) as error:
@@ -131,7 +149,8 @@ class _Copy:
         destination = CopyDestination(self._client, self._options.name or own_name, schema)
         plan = _TablePlan(original, identity_of(table), destination, table.get("ItemCount") or 0)
         existing, progress = self._check(plan)
-        if existing and not ((progress and progress.created) or destination.is_unfinished_copy(plan.source_id)):
+        was_created_by_copy = progress is not None and progress.created
+        if existing and not (was_created_by_copy or destination.is_unfinished_copy(plan.source_id)):
             warning = f"The table {destination.name} exists, and"
             if lacking := ", ".join(sorted(schema.indexes.keys() - existing.indexes.keys())):
                 self._warn(f"{warning} does not get these indexes of its source: {lacking}.")
@@ -142,25 +161,29 @@ class _Copy:
         return plan
 
     def _describe(self, original: str) -> dict[str, Any] | None:
-        """Return the content of a schema file, or None for one of all tables that cannot be read."""
+        """Return a source table's description. An unreadable one gives None, or an error if the user named it."""
         endpoint = self._source.endpoint
         try:
             described = self._source.describe(original)
         except EndpointError as error:
             if error.kind != "ResourceNotFoundException":
                 raise
-            status, problem = "DELETING", f"{endpoint} has no table {original}{self._whose()}"
+            status = "DELETING"
+            problem = f"{endpoint} has no table {original}{self._whose()}"
         else:
-            if (status := described["Table"].get("TableStatus")) not in _UNREADABLE:
+            status = described["Table"].get("TableStatus")
+            if status not in _UNREADABLE:
                 return described
             problem = f"The table {original} at {endpoint} cannot be read, because its status is {status}."
         if self._options.tables:
             raise CommandError(problem, code=1)
         self._warn(f"The table {original} is skipped, because its status is {status}.")
-        self._is_complete &= status == "DELETING"
+        if status != "DELETING":
+            self._is_complete = False
         return None
 
     def _whose(self) -> str:
+        """Return the end of a message about missing tables, which names the access key and the region."""
         variables = self._source.identity()
         return (
             f" for the access key {variables['AWS_ACCESS_KEY_ID']} in {variables['AWS_REGION']}. Emulators keep tables "
@@ -169,7 +192,9 @@ class _Copy:
 
     def _check(self, plan: _TablePlan) -> tuple[TableSpec | None, TableProgress | None]:
         """Return the destination's schema and saved progress, if any. Raises CommandError if it may not be filled."""
-        name, schema, progress = plan.destination.name, plan.destination.schema, self._saved_progress(plan)
+        name = plan.destination.name
+        schema = plan.destination.schema
+        progress = self._saved_progress(plan)
         is_resumed = bool(progress and progress.source_id)
         try:
             existing = existing_schema(self._client, name, schema, append=self._options.append or is_resumed)
@@ -196,7 +221,7 @@ class _Copy:
         return "if that is the right destination, add --append"
 
     def _swap_advice(self, plan: _TablePlan, identity: str) -> str:
-        """Say so if the source is an unfinished copy of the destination, which has this identity, or return ""."""
+        """Return a hint if the source is an unfinished copy of the destination, which has this identity, or ""."""
         swapped = "the source is an unfinished copy of it, so --from and --endpoint seem to be swapped"
         for path, each in self._saved.nearby():
             if (each.source_id, each.destination_id) == (identity, plan.source_id):
@@ -204,8 +229,13 @@ class _Copy:
         return swapped if unfinished_tag(identity) in plan.destination.schema.request.get("Tags", ()) else ""
 
     def _saved_progress(self, plan: _TablePlan) -> TableProgress | None:
-        """Return the saved progress if it is about today's tables. After a restart it has no `source_id`."""
-        name, path = plan.destination.name, self._saved.path
+        """Return the saved progress if it belongs to the current source and destination.
+
+        Stale progress is dropped, or raises CommandError if the copy could mix the items of two tables. After a
+        restart, the progress has no `source_id`.
+        """
+        name = plan.destination.name
+        path = self._saved.path
         if (progress := self._saved.tables.get(name)) is None:
             return None
         if (table := plan.destination.describe()) is not None:
@@ -219,7 +249,8 @@ class _Copy:
                 )
             if not has_items(self._client, name):
                 if not progress.destination_id:  # the run ended before it could save the new table's id
-                    progress.source_id, progress.destination_id = plan.source_id, identity_of(table)
+                    progress.source_id = plan.source_id
+                    progress.destination_id = identity_of(table)
                     return progress
             elif progress.source_id:
                 advice = self._swap_advice(plan, identity_of(table)) or "to write over them, pass --restart --append"
@@ -234,7 +265,8 @@ class _Copy:
 
     def _copy_table(self, plan: _TablePlan) -> TableProgress:
         """Take the table through the stages that it has not finished."""
-        destination, name = plan.destination, plan.destination.name
+        destination = plan.destination
+        name = destination.name
         existing, progress = self._check(plan)  # again, because earlier tables may have taken hours
         # Since the earlier run, an application may have written newer items.
         keeps_items = progress is not None and not self._options.append and has_items(self._client, name)
@@ -291,7 +323,8 @@ class _Copy:
                 self._warn(f"Items of {name} {what}: {count:,}.")
         for part in progress.lacking:
             self._warn(f"The table {name} lacks {part}")
-        self._is_complete &= not (counts.refused or progress.lacking)
+        if counts.refused or progress.lacking:
+            self._is_complete = False
 
     def _warn(self, text: str) -> None:
         self._on_progress(ProgressEvent("warning", text))

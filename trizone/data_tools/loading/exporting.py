@@ -27,7 +27,7 @@ from trizone.toolkit.terminal.text import printable
 
 
 class ExportResult(NamedTuple):
-    """`folder` is the new export's own, below the folder that was given."""
+    """A finished export. `folder` is its new subfolder in the folder that was given."""
 
     table: str
     items: int
@@ -35,7 +35,7 @@ class ExportResult(NamedTuple):
 
 
 class _ScanPage(msgspec.Struct, rename="pascal"):
-    """The items stay undecoded, which `DynamoClient.pages` cannot do."""
+    """A Scan response whose items stay undecoded, which `DynamoClient.pages` cannot do."""
 
     items: list[msgspec.Raw]
     last_evaluated_key: Any = None
@@ -45,8 +45,11 @@ def export_table(
     client: RouterClient, name: str, folder: Path, export_format: ExportFormat, on_progress: ProgressCallback
 ) -> ExportResult:
     """Add an export to the folder, or nothing if it fails. Raises CommandError and ApiError."""
-    schema, clock, random = describe_fully(client, name), SystemClock(), SystemRandom()
-    table, now = schema["Table"], clock.wall()
+    schema = describe_fully(client, name)
+    clock = SystemClock()
+    random = SystemRandom()
+    table = schema["Table"]
+    now = clock.wall()
     export = Export(
         arn=f"{table['TableArn']}/export/{transfer_id(now, random.bytes(4))}",
         table_id=table["TableId"],
@@ -58,23 +61,25 @@ def export_table(
     store = FolderStore(folder, create=True)
 
     async def pages(_position: bytes) -> AsyncIterator[RecordPage]:
-        # This follows the writer's mark of an unfinished export. Alone, the file would be imported as an empty table.
+        # The schema is written only now that the writer has marked the export as unfinished. Without that mark, a lone
+        # schema file would be imported as an empty table.
         await store.put(export.key(SCHEMA_FILE), msgspec.json.format(msgspec.json.encode(schema)))
         async for page in _scan(client, name, table["ItemCount"], on_progress):
             yield page
         await asyncio.to_thread(check_same_table, client, name, table["TableId"])
 
-    writer, own = ExportWriter(export, store, clock, random, save=lambda _: asyncio.sleep(0)), folder / export.key("")
+    writer = ExportWriter(export, store, clock, random, save=lambda _: asyncio.sleep(0))  # it never resumes
+    export_folder = folder / export.key("")
     try:
         state = asyncio.run(writer.write(pages, ExportState()))
     except BaseException as error:
-        _discard(own)
+        _discard(export_folder)
         if isinstance(error, ObjectStoreError):
             raise CommandError(f"The export cannot be written: {error}.", code=1) from None
         raise
     finally:
         on_progress(NO_STATUS)
-    return ExportResult(table["TableName"], state.items, own)
+    return ExportResult(table["TableName"], state.items, export_folder)
 
 
 def _discard(own: Path) -> None:
@@ -88,7 +93,9 @@ def _discard(own: Path) -> None:
 async def _scan(
     client: RouterClient, name: str, expected: int, on_progress: ProgressCallback
 ) -> AsyncIterator[RecordPage]:
-    request, items = {"TableName": name, "ConsistentRead": True}, 0
+    """Yield the table's items page by page, and report the progress towards `expected` items."""
+    request = {"TableName": name, "ConsistentRead": True}
+    items = 0
     while True:
         page = msgspec.json.decode(await asyncio.to_thread(client.send, "Scan", request), type=_ScanPage)
         items += len(page.items)

@@ -101,6 +101,7 @@ def add_import_flags(load: argparse.ArgumentParser) -> None:
 
 
 def _attribute(text: str) -> tuple[str, str]:
+    """Parse NAME[:TYPE] into a name and a type, which is empty if none is given."""
     name, _, kind = text.rpartition(":")
     return (name, kind.upper()) if name and kind.upper() in ("S", "N", "B") else (text, "")
 

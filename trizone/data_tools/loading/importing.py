@@ -1,4 +1,9 @@
-"""Imports the rows of a file, folder or archive into tables."""
+"""Imports the rows of a file, folder or archive into tables.
+
+`sources` chooses the files, and `survey` reads their first rows to decide which tables they fill. This module then
+creates the missing tables and writes all rows. A row's *route* is its table's name in the files, which --name may map
+to another table. A file's *home* is the route of those rows that name no table.
+"""
 
 from __future__ import annotations
 
@@ -58,9 +63,13 @@ class _Import:
     """Reads the files once more after the survey, and writes their rows."""
 
     def __init__(self, client: RouterClient, source: Source, options: ImportOptions) -> None:
-        self._client, self._source, self._options, self._reporter = client, source, options, source.reporter
+        self._client = client
+        self._source = source
+        self._options = options
+        self._reporter = source.reporter
         self._survey = FileSurvey(client, source, options)
         self._routes = self._survey.targets()
+        """The table to fill for each route, or None if --name leaves it out."""
         self._targets = {each.name: each for each in self._routes.values() if each}
         self._tables = {name: each.schema.table for name, each in self._targets.items()}
         self._ids = {name: table_id(client, name) for name, each in self._targets.items() if each.exists}
@@ -71,11 +80,15 @@ class _Import:
         self._changed = set(self._targets) if source.incremental else set()
         """Tables in which a later row is meant to replace an earlier one."""
         self._cursors: dict[str, tuple[Path, str]] = {}
+        """For saved API responses, by route: a file, and its member that announces another page, if any."""
         self._times: dict[str, str] = {}
+        """The time of the previous stream record, by route."""
         self._has_bad_rows = False
-        self._done, self._total = 0, max(1, sum(path.stat().st_size for path, _ in source.files))
+        self._done_bytes = 0
+        self._total_bytes = max(1, sum(path.stat().st_size for path, _ in source.files))
 
     def run(self) -> ImportResult:
+        """Create the missing tables and write the rows. Nothing is created if all rows are bad."""
         self._check_columns()
         writes = self._writes()
         first = list(islice(writes, 1))
@@ -88,15 +101,28 @@ class _Import:
                 warn_of_omitted(target.name, target.schema, self._reporter.on_progress)
         checked = self._to_same_tables(chain(first, writes))
         write_items(self._client, list(self._targets), checked, self._reporter.on_progress)
-        for (path, _), (later, _) in pairwise(self._source.files if self._changed and not self._source.counts else ()):
+        if self._changed and not self._source.counts:
+            self._warn_of_file_order()
+        self._warn_of_missing_pages()
+        self._check_filled_tables()
+        return ImportResult(list(self._counts.values()), self._reporter.complete)
+
+    def _warn_of_file_order(self) -> None:
+        """Warn once if files were applied out of numeric order, such as batch10 before batch2."""
+        for (path, _), (later, _) in pairwise(self._source.files):
             if natural_order(path) > natural_order(later):
                 self._reporter.warn(f"{path}: it is applied before {later.name}; to change that, add leading zeros")
                 break
+
+    def _warn_of_missing_pages(self) -> None:
         for path, member in self._cursors.values():
             if member:
                 self._reporter.warn(
                     f"{path}: the response has a {member}, so it is incomplete: later pages are missing"
                 )
+
+    def _check_filled_tables(self) -> None:
+        """Check that no table was recreated, and warn if rows with the same key have replaced each other."""
         for name, counts in self._counts.items():
             check_same_table(self._client, name, self._ids[name])
             items = self._client.call("DescribeTable", TableName=name)["Table"]["ItemCount"]
@@ -105,26 +131,29 @@ class _Import:
                 self._reporter.warn(
                     f"The table{which} has {counted(items, 'item')}: of the rows with the same key, it keeps the last."
                 )
-        return ImportResult(list(self._counts.values()), self._reporter.complete)
 
     def _to_same_tables(self, writes: Iterator[BatchedWrite | SingleWrite]) -> Iterator[BatchedWrite | SingleWrite]:
-        """Yield the writes. A request has only its table's name, so the id is checked once in each round."""
+        """Yield the writes. Requests only name their table, so check once per round that it was not recreated."""
         checked: set[str] = set()
         for count, write in enumerate(writes):
             if count % ROUND_WRITES == 0:
                 checked.clear()
-            if (name := write.table if isinstance(write, BatchedWrite) else write.body["TableName"]) not in checked:
+            name = write.table if isinstance(write, BatchedWrite) else write.body["TableName"]
+            if name not in checked:
                 check_same_table(self._client, name, self._ids[name])
                 checked.add(name)
             yield write
 
     def _check_columns(self) -> None:
         """Raise CommandError if no row has a column that an option names: a misspelled --number would go unnoticed."""
-        options, has_items = self._options, False
+        options = self._options
         given = {"--json": options.json, "--boolean": options.boolean, "--number": options.number}
         unseen = {name: option for option, names in given.items() for name in names}
+        if not unseen:
+            return
         named = set(unseen)
-        for path, kind in self._source.files if unseen else ():
+        has_items = False
+        for path, kind in self._source.files:
             for row in self._rows(path, kind, Findings(), literally=True):
                 if isinstance(row.item, dict):
                     has_items = True
@@ -133,40 +162,51 @@ class _Import:
                         return
         if has_items:
             known = {name.lower(): name for each in self._targets.values() for name in each.found.types}
-            hint = suggestion(known.get(closest(name := min(unseen), known) or ""))
+            name = min(unseen)
+            hint = suggestion(known.get(closest(name, known) or ""))
             raise CommandError(f"No row has a value for {name!r}; give {unseen[name]} once for each column.{hint}")
 
     def _rows(self, path: Path, kind: Format, findings: Findings, *, literally: bool = False) -> Iterator[FileRow]:
         """Yield the rows of a file, and report the progress. `literally` ignores the options' column types."""
-        home, options = self._routes.get(self._survey.homes.get(path, "")), self._options
+        home = self._routes.get(self._survey.homes.get(path, ""))
+        options = self._options
         table = self._tables[home.name] if home and (path in self._survey.homes or self._source.counts) else None
-        keys, types = (table.keys.attributes, table.attribute_types) if table else (self._survey.keys, {})
+        keys = table.keys.attributes if table else self._survey.keys
+        types = table.attribute_types if table else {}
         if literally:
             options = replace(options, number=(), boolean=(), json=())
         with path.open("rb") as file:
             for count, row in enumerate(file_rows(file, kind, options, findings, keys, types)):
                 if count % ROUND_WRITES == 0 and not literally:
                     written = sum(each.rows for each in self._counts.values())
-                    fraction = (self._done + file.tell()) / self._total
+                    fraction = (self._done_bytes + file.tell()) / self._total_bytes
                     self._reporter.on_progress(ProgressEvent("status", f"{written:,} items", fraction))
                 yield row
 
     def _writes(self) -> Iterator[BatchedWrite | SingleWrite]:
+        """Yield the write of each good row in all files, and report the bad rows."""
         for path, kind in self._source.files:
-            findings, count, home = Findings(), 0, self._survey.homes.get(path, "")
+            findings = Findings()
+            count = 0
+            home = self._survey.homes.get(path, "")
             for count, row in enumerate(self._rows(path, kind, findings), 1):
-                if count == 1 and (row.error or kind == "CSV") and (cause := content_of(path).cause):
-                    if row.error:
+                if count == 1 and (row.error or kind == "CSV"):
+                    cause = content_of(path).cause  # what the file is, if it has a format that cannot be imported
+                    if cause and row.error:
                         self._skip(path, FileRow(1, error=f"The file is {cause}"), self._name_for(home))
                         break
-                    findings.note("content", 0, f"The file looks like {cause}")
+                    if cause:
+                        findings.note("content", 0, f"The file looks like {cause}")
                 route = row.table or home
                 may_be_any_table = row.error and not row.table and kind == "DYNAMODB_JSON"
-                if (self._routes.get(route, True) or may_be_any_table) and (write := self._write(path, row, route)):
+                is_left_out = route in self._routes and self._routes[route] is None
+                if is_left_out and not may_be_any_table:
+                    continue
+                if write := self._write(path, row, route):
                     if row.time:
                         self._check_time(row, route, findings)
                     yield write
-            self._done += path.stat().st_size
+            self._done_bytes += path.stat().st_size
             self._report(path, count, findings, home)
 
     def _check_time(self, row: FileRow, route: str, findings: Findings) -> None:
@@ -176,34 +216,43 @@ class _Import:
         self._times[route] = row.time
 
     def _write(self, path: Path, row: FileRow, route: str) -> BatchedWrite | SingleWrite | None:
+        """Count a row and return its write, or report it as bad and return None."""
         name = self._name_for(route)
         if not name and not row.error:
             row.error = f"The row is for {route or 'no table'}, unlike the file's first rows; import it by itself"
         try:
             put = None if row.error else put_of(self._tables[name], row.item)
             if put and row.deleted and len(row.item) > len(self._tables[name].keys.attributes):
-                put, row.error = None, "The key to delete has attributes that are not part of the table's key"
+                put = None
+                row.error = "The key to delete has attributes that are not part of the table's key"
         except ApiError as error:
-            put, row.error = None, error.message + _advice(row.item, self._tables[name].keys.attributes)
+            put = None
+            row.error = error.message + _advice(row.item, self._tables[name].keys.attributes)
         if put is None:
             self._skip(path, row, name)
             return None
         counts = self._counts[name]
         counts.rows += 1
-        counts.deletes += row.deleted and not self._source.incremental
+        if row.deleted and not self._source.incremental:
+            counts.deletes += 1
         if row.deleted or row.request or row.replaces:
             self._changed.add(name)
         if row.request is None:
             return BatchedWrite(name, put, row.deleted)
 
         def refused(error: ApiError) -> None:
-            counts.rows, counts.deletes, row.error = counts.rows - 1, counts.deletes - row.deleted, error.message
+            counts.rows -= 1
+            if row.deleted:
+                counts.deletes -= 1
+            row.error = error.message
             self._skip(path, row, name)
 
-        return SingleWrite(row.request[0], row.request[1] | {"TableName": name}, refused)
+        operation, body = row.request
+        return SingleWrite(operation, body | {"TableName": name}, refused)
 
     def _name_for(self, route: str) -> str:
-        return target.name if (target := self._routes.get(route)) else ""
+        target = self._routes.get(route)
+        return target.name if target else ""
 
     def _skip(self, path: Path, row: FileRow, name: str) -> None:
         self._has_bad_rows = True
@@ -213,12 +262,14 @@ class _Import:
         self._reporter.warn_incomplete(f"{path}:{row.line}: {row.error[:MESSAGE_LENGTH_MAX]}{advice}")
 
     def _report(self, path: Path, count: int, findings: Findings, home: str) -> None:
-        """Report the findings in a file of `count` rows. One last page completes the pages of all files."""
+        """Report the findings in a file of `count` rows."""
         for line, text in findings.notes.values():
             self._reporter.warn(f"{path}:{line}: {text}" if line else f"{path}: {text}")
         for name in findings.definitions.keys() - self._survey.tables.keys() - {""}:
             self._reporter.warn(f"{path}: the definition of {name} is ignored after so many items; put it first")
-        if findings.cursor is not None and self._cursors.get(home, (path, "first"))[1]:
+        # Once any file holds a table's last page, its pages count as complete.
+        has_last_page = home in self._cursors and not self._cursors[home][1]
+        if findings.cursor is not None and not has_last_page:
             self._cursors[home] = path, findings.cursor
         if (expected := self._source.counts.get(path, count)) != count:
             self._reporter.warn_incomplete(f"{path}: it has {counted(count, 'row')}, and its manifest says {expected}")
@@ -228,11 +279,13 @@ class _Import:
 
 def _advice(item: object, keys: tuple[str, ...]) -> str:
     """Name the attribute that is not valid, or the one that is a key but for its case."""
-    for name, value in item.items() if isinstance(item, dict) else ():
+    if not isinstance(item, dict):
+        return ""
+    for name, value in item.items():
         try:
             canonical_value(value)
         except ApiError:
             return f" (in {name[:200]!r})"
-    missing = {key.casefold() for key in keys if key not in item} if isinstance(item, dict) else set()
-    found = [name for name in item if name.casefold() in missing] if isinstance(item, dict) else []
+    missing = {key.casefold() for key in keys if key not in item}
+    found = [name for name in item if name.casefold() in missing]
     return f"; it has {found[0]!r}, and names are case-sensitive" if found else ""

@@ -1,4 +1,8 @@
-"""Checks that a table may be filled, and writes items to it in parallel batches."""
+"""Checks that a table may be filled, and writes items to it in parallel batches, for imports and copies.
+
+Writes are sent in *rounds*. The batches of a round have distinct keys and run in parallel, and a round ends before the
+next begins, so the writes to one key keep their order.
+"""
 
 from __future__ import annotations
 
@@ -128,7 +132,8 @@ def _rounds(writes: Iterable[BatchedWrite | SingleWrite]) -> Iterator[list[dict[
             length += len(each.put.item)
         if isinstance(each, SingleWrite) or length >= ROUND_BYTES or len(pending) >= ROUND_WRITES:
             yield list(_batches(pending))
-            pending, length = {}, 0
+            pending = {}
+            length = 0
         if isinstance(each, SingleWrite):
             yield each
     yield list(_batches(pending))

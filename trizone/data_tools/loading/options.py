@@ -36,7 +36,7 @@ class ImportOptions:
 
 @dataclass
 class ImportedTable:
-    """`rows` were written, among them `deletes`, and `bad_rows` were skipped."""
+    """The counts of one table: `rows` were written, including `deletes`, and `bad_rows` were skipped."""
 
     name: str
     files: int
@@ -51,13 +51,14 @@ class ImportedTable:
             return f"Created the table {self.name}." if self.created else f"The table {self.name} exists."
         deletes = f", of which {self.deletes} deleted an item" if self.deletes else ""
         skipped = f"; skipped {counted(self.bad_rows, 'bad row')}" if self.bad_rows else ""
-        rows, files = counted(self.rows, "row"), counted(self.files, "file")
+        rows = counted(self.rows, "row")
+        files = counted(self.files, "file")
         return f"Imported {rows} from {files} into {self.name}{deletes}{skipped}."
 
 
 @dataclass(frozen=True)
 class ImportResult:
-    """`complete` is false if a table may differ from what the files mean. A warning has then said why."""
+    """The outcome of an import. It is not `complete` if a table may differ from the files; a warning then says why."""
 
     tables: list[ImportedTable]
     complete: bool

@@ -1,4 +1,4 @@
-"""Reads the files of a source with an import's options."""
+"""Reads an import's files: parses their rows, recognises their formats, and checks compressed ones for damage."""
 
 from __future__ import annotations
 
@@ -52,7 +52,8 @@ def start_of(path: Path) -> bytes:
     """Return a file's first bytes after decompression, or none if they are damaged. Raises OSError."""
     with path.open("rb") as file:
         try:
-            return io.BufferedReader(Decompressor(file, compression_of(file.peek(4)))).read(START_BYTES)
+            compression = compression_of(file.peek(4))
+            return io.BufferedReader(Decompressor(file, compression)).read(START_BYTES)
         except FileError:
             return b""
 
@@ -60,7 +61,8 @@ def start_of(path: Path) -> bytes:
 def damage_in(path: Path) -> str:
     """Read a compressed file to its end, and say what is wrong with it, if anything. Raises OSError."""
     with path.open("rb") as file:
-        if (compression := compression_of(file.peek(4))) == "NONE":
+        compression = compression_of(file.peek(4))
+        if compression == "NONE":
             is_broken = path.name.lower().endswith(COMPRESSED_SUFFIXES) and not is_text(file.read(START_BYTES))
             return "The file is cut off or damaged: it does not begin as a compressed file does" if is_broken else ""
         try:

@@ -1,4 +1,7 @@
-"""A table's schema, tags and time to live as a file: the merged responses of the calls that describe them."""
+"""Reads table schemas, creates tables from them, and detects that a table was recreated under the same name.
+
+A *schema file* holds the merged responses of DescribeTable, ListTagsOfResource and DescribeTimeToLive.
+"""
 
 from __future__ import annotations
 
@@ -27,20 +30,22 @@ def describe_fully(client: RouterClient, name: str) -> dict[str, Any]:
 
 
 def identity_of(table: dict[str, Any]) -> str:
-    """Return what tells a described table from another one of the same name. Some emulators give no TableId."""
+    """Return an identity that distinguishes tables of the same name. Some emulators give no TableId."""
     return f"{table.get('TableId', '')} {table.get('CreationDateTime', '')}"
 
 
 def is_still_table(table: dict[str, Any], identity: str) -> bool:
-    """Return whether a described table is the one for which `identity_of` gave this earlier in the same run.
+    """Return whether a described table still has the identity that `identity_of` gave earlier in the same run.
 
     A TableId decides by itself, because many versions of ScyllaDB report the current time as the time of creation.
     """
-    return identity.startswith(f"{table['TableId']} ") if table.get("TableId") else identity == identity_of(table)
+    if table.get("TableId"):
+        return identity.startswith(f"{table['TableId']} ")
+    return identity == identity_of(table)
 
 
 def table_id(client: RouterClient, name: str) -> str:
-    """Return what tells a table from an earlier or later one of the same name. Raises ApiError."""
+    """Return the TableId, which distinguishes a table from another one of the same name. Raises ApiError."""
     return str(client.call("DescribeTable", TableName=name)["Table"].get("TableId", ""))
 
 
@@ -60,7 +65,7 @@ def read_schema(path: Path) -> TableSpec:
 
 
 def checked_schema(content: Any, place: str) -> TableSpec:
-    """Do as `schema_of`, but raise CommandError, which names `place`."""
+    """Convert a table's description or a CreateTable request. Raises CommandError, which names its origin `place`."""
     try:
         return schema_of(content)
     except (ValueError, ApiError) as error:

@@ -1,4 +1,9 @@
-"""Loads a seed: a folder whose files and subfolders are each imported as by `trizone table import`."""
+"""Loads a seed: the initial data of a cluster.
+
+A seed is a folder whose files and subfolders, its *parts*, are each imported as by `trizone table import`. Or it is the
+list of files that a project's template names. `seed_cluster` records the tables that it changes, so that the next start
+can undo an unfinished seed.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,7 @@ from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 from trizone.toolkit.terminal.text import printable
 
 SeedFiles: TypeAlias = Sequence[tuple[str, Path]]
-"""The seed of a project: JSON files, each after the name of the table that it fills."""
+"""The seed of a project: pairs of a table's name and a JSON file that fills it."""
 
 ONE_TABLE: Final = ("table.json", "schema.json", "manifest-summary.json", "AWSDynamoDB")
 """A folder with one of these is a table's dump, unless something else in it defines a table."""
@@ -38,7 +43,7 @@ SINGLE_WRITES: Final = ("PutItem", "UpdateItem", "DeleteItem")
 """An import sends these for the conditional writes and updates of a request file."""
 HEAD_BYTES: Final = 1 << 16
 SUFFIX: Final = ".options"
-"""Of the file with the flags for one part of a seed."""
+"""The suffix of the file with the flags for one part of a seed."""
 OPTIONS_BYTES_MAX: Final = 1 << 16
 NAMED_MAX: Final = 10
 """An error names this many of the parts that were not loaded."""
@@ -55,23 +60,33 @@ class SeedRecord(msgspec.Struct):
 
 
 class SeedClient(RouterClient):
-    """Keeps its record in `file`, and refuses to write to `kept`. Other tables may get items from several files."""
+    """A client that records in `file` which tables it changes.
+
+    It refuses to write to the tables in `kept`. Other tables may get items from several files.
+    """
 
     kept: Collection[str] = ()
 
     def __init__(self, endpoint: Endpoint, file: Path) -> None:
         super().__init__(endpoint)
-        self._file, self.record = file, SeedRecord(set(), set())
+        self._file = file
+        self.record = SeedRecord(set(), set())
 
     def send(self, operation: str, request: Mapping[str, Any], on_retry: RetryCallback | None = None) -> bytes:
         """Record what the request will change, and send it. Also raises HasItemsError and OSError."""
-        record, table = self.record, request.get("TableName", "")
+        record = self.record
+        table = request.get("TableName", "")
         written = [table] if operation in SINGLE_WRITES else []
-        for name in request["RequestItems"] if operation == "BatchWriteItem" else written:
+        if operation == "BatchWriteItem":
+            written = request["RequestItems"]
+        for name in written:
             if name in self.kept:
                 raise HasItemsError(f"The table {name} already has items; add --append to write the seed over them.")
-        if operation == "CreateTable" or (written and table not in record.created and table not in record.updated):
-            (record.updated if written else record.created).add(table)
+        if operation == "CreateTable":
+            record.created.add(table)
+            self.save()
+        elif operation in SINGLE_WRITES and table not in record.created and table not in record.updated:
+            record.updated.add(table)
             self.save()
         try:
             return super().send(operation, request, on_retry)
@@ -100,9 +115,10 @@ def seed_cluster(
 
     With `files`, `seed` is the template that names them.
     """
-    begun, served = data / BEGUN_FILE, data / SERVED_FILE
+    begun = data / BEGUN_FILE
+    served = data / SERVED_FILE
     client = SeedClient(endpoint, begun)
-    own: set[str] = set()
+    own: set[str] = set()  # tables that hold only the rows of an unfinished seed
     for file in filter(Path.exists, (served, begun)):
         own = _undo(client, file, on_progress)
     tables = _tables(client)
@@ -110,7 +126,8 @@ def seed_cluster(
     if names := ", ".join(sorted(filled & own)):
         on_progress(ProgressEvent("warning", f"The rows that an unfinished seed has written stay in {names}."))
     filled -= own
-    client.record.empty, client.kept = tables - filled, () if append else filled
+    client.record.empty = tables - filled
+    client.kept = () if append else filled
     client.save()
     served.unlink(missing_ok=True)
     load_seed(client, files or seed, on_progress)
@@ -122,11 +139,12 @@ def seed_cluster(
 def load_seed(client: RouterClient, seed: Path | SeedFiles, on_progress: ProgressCallback) -> None:
     """Load a seed, whether or not its tables have items. Raises CommandError, which names the file."""
     if not isinstance(seed, Path):
-        for name in () if isinstance(client, SeedClient) else dict(seed):  # that one needs --append for such tables
-            with suppress_api_errors("ResourceNotFoundException", "AccessDeniedException", "ValidationException"):
-                if has_items(client, name):
-                    warning = f"The table {name} has items; the seed replaces those with its keys."
-                    on_progress(ProgressEvent("warning", warning))
+        if not isinstance(client, SeedClient):  # a SeedClient writes to tables with items only with --append
+            for name in dict(seed):
+                with suppress_api_errors("ResourceNotFoundException", "AccessDeniedException", "ValidationException"):
+                    if has_items(client, name):
+                        warning = f"The table {name} has items; the seed replaces those with its keys."
+                        on_progress(ProgressEvent("warning", warning))
         _load_parts(client, seed, on_progress)
         return
     try:
@@ -145,13 +163,19 @@ def _load_parts(client: RouterClient, parts: SeedFiles, on_progress: ProgressCal
         try:
             tables = _load_part(client, part, on_progress, name)
         except CommandError as error:
-            if not (later := [str(each) for _, each in parts[at + 1 :]]):
+            later = [str(each) for _, each in parts[at + 1 :]]
+            if not later:
                 raise
             more = f" and {len(later) - NAMED_MAX} more" if len(later) > NAMED_MAX else ""
             left = f"The seed ends here, without {', '.join(later[:NAMED_MAX])}{more}."
             raise CommandError(printable(f"{str(error).rstrip('. ')}. {left}")) from None
-        for table in () if name else tables:
-            if table.rows and (first := filled.setdefault(table.name, part)) != part:
+        if name:  # the template has chosen this table on purpose
+            continue
+        for table in tables:
+            if not table.rows:
+                continue
+            first = filled.setdefault(table.name, part)
+            if first != part:
                 warning = f"{first.name} and {part.name} both fill {table.name}; of rows with one key, the later wins."
                 on_progress(ProgressEvent("warning", warning))
 
@@ -220,29 +244,33 @@ def _parts_of(seed: Path, on_progress: ProgressCallback) -> list[Path]:
         return [seed]
     ordered = sorted(sorted(seed.iterdir()), key=natural_order)
     entries = [path for path in ordered if not path.name.startswith((".", "~$", "__MACOSX"))]
-    described = {Path(f"{path}{SUFFIX}") for path in entries}
-    entries = [path for path in entries if path not in described]
+    option_files = {Path(f"{path}{SUFFIX}") for path in entries}
+    entries = [path for path in entries if path not in option_files]
     parts = [path for path in entries if path.is_dir() or _is_importable(path)]
     defining = [path for path in parts if _defines_tables(path)]
     if any(path.name in ONE_TABLE for path in entries) and all(path.name in ONE_TABLE for path in defining):
         return [seed]
-    for path in sorted({*entries} - {*parts}):
+    for path in sorted(set(entries) - set(parts)):
         on_progress(ProgressEvent("warning", f"{path}: skipped, because its extension is not that of a format"))
     return list(dict.fromkeys([*defining, *parts]))
 
 
 def _is_importable(path: Path) -> bool:
+    """Return whether a file's name is that of data or an archive. Raises CommandError for a stray options file."""
     if path.suffix == SUFFIX:
         raise CommandError(printable(f"The seed has no {path.stem} for {path}."))
-    return bool({*path.name.lower().split(".")[1:]} & FORMATS.keys() or ARCHIVE.fullmatch(path.name))
+    extensions = set(path.name.lower().split(".")[1:])
+    return bool(extensions & FORMATS.keys() or ARCHIVE.fullmatch(path.name))
 
 
 def _defines_tables(path: Path) -> bool:
     """Guess from the names and the first bytes whether a part defines a table."""
     if path.is_dir():
         return any(each.name in ONE_TABLE or (each.is_file() and _defines_tables(each)) for each in path.iterdir())
-    if not path.is_file() or ARCHIVE.fullmatch(path.name):
-        return path.is_file()
+    if not path.is_file():
+        return False
+    if ARCHIVE.fullmatch(path.name):
+        return True
     with path.open("rb") as file:
         head = file.read(HEAD_BYTES).replace(b"\0", b"")  # for UTF-16
     return any(word in head for word in (b'"KeySchema"', b'"AttributeDefinitions"', b'"DataModel"'))
@@ -257,8 +285,10 @@ def _undo(client: RouterClient, file: Path, on_progress: ProgressCallback) -> se
         record = msgspec.json.decode(file.read_bytes(), type=SeedRecord)
     except msgspec.DecodeError:
         raise CommandError(f"{file} does not hold what Trizone writes there.") from None
-    tables, has_served = _tables(client), file.name == SERVED_FILE
-    if stuck := tables & (record.updated | record.created if has_served else record.updated):
+    tables = _tables(client)
+    has_served = file.name == SERVED_FILE
+    irreversible = (record.updated | record.created) if has_served else record.updated
+    if stuck := tables & irreversible:
         cause = "the cluster has served since" if has_served else "it sent updates or conditional writes"
         raise CommandError(
             f"An unfinished seed has changed {', '.join(sorted(stuck))}, and cannot be undone because {cause}. Start "

@@ -1,4 +1,8 @@
-"""Decides which files of a folder are imported, and in which order."""
+"""Decides which files of a folder are imported, and in which order.
+
+A folder may hold DynamoDB exports (full or incremental, each with a summary and a manifest of its files), an export of
+Data Pipeline, or plain data files. Start reading at `find_source`.
+"""
 
 from __future__ import annotations
 
@@ -33,23 +37,27 @@ FORMATS: Final[dict[str, Format]] = {
     "xlsx": "XLSX",
     "xlsm": "XLSX",
 }
-"""By extension."""
+"""The format for each file extension."""
 FORCED: Final[dict[str, Format]] = FORMATS | dict(zip(DIALECTS, ("CSV", "DYNAMODB_JSON", "DYNAMODB_JSON"), strict=True))
-"""By the value of --format."""
+"""The format for each value of --format."""
 DUMP_SCHEMA: Final = "schema.json"
 PIPELINE_MANIFEST: Final = "manifest"
 FILES_BYTES_MAX: Final = 64 << 20
-"""Of manifest-files.json, which has about 250 bytes for each file."""
+"""The size limit of manifest-files.json, which has about 250 bytes for each file."""
 _STARTED: Final = "_started"
 _MANIFESTS: Final = (FILES, "manifest-files.md5", "manifest-summary.md5")
 """An export gets these just before its summary."""
 _MD5: Final = re.compile(rb"[A-Za-z0-9+/]{22}==|[0-9a-f]{32}")
 _EXPORTED_NAME: Final = re.compile(rf"\b[a-z2-7]{{{2 * NAME_LETTERS}}}\b")
+"""Matches the generated name of an export's data file."""
 
 
 @dataclass
 class Source:
-    """What to import. `counts` has the number of records that a manifest gives for each file."""
+    """The files to import, with the table's default name and its schema file.
+
+    `counts` has the number of records that a manifest gives for each file. It is empty except for DynamoDB exports.
+    """
 
     reporter: ImportReporter
     name: str
@@ -112,27 +120,19 @@ def _is_intact(path: Path, reporter: ImportReporter) -> bool:
 def _chosen_files(
     path: Path, name: str | None, forced: Format | None, schema: Path | None, reporter: ImportReporter
 ) -> Source:
-    path.stat()
+    """Choose the files at `path`. `name`, `forced` and `schema` come from --name, --format and --schema."""
+    path.stat()  # raises OSError if it is missing
     if path.name in (SUMMARY, FILES) or _is_pipeline_manifest(path):
         path = path.parent
     if not path.is_dir():
-        if not path.is_file():
-            raise CommandError(f"{path} is not a regular file; save its content to one.")
-        if not (kind := forced or _format_of(path) or content_of(path).format):
-            if damage := damage_in(path):
-                raise CommandError(f"{path}: {damage}.")
-            cause = content_of(path).cause
-            raise CommandError(
-                f"{path} is {cause}."
-                if cause
-                else f"The format of {path} is unknown; save it as CSV, JSON, Ion or .xlsx, or add --format."
-            )
+        kind = _single_file_format(path, forced)
         return Source(reporter, path.name.partition(".")[0], schema, [(path, kind)])
     files = _files_in(path)
     decode = msgspec.json.Decoder(_Summary).decode
     summaries = {file.parent: _read(file, decode, reporter) for file in files if file.name == SUMMARY}
     written = {file.parent for file in files if file.name in _MANIFESTS}
-    for folder in sorted((written | {file.parent for file in files if file.name == _STARTED}) - summaries.keys()):
+    started = {file.parent for file in files if file.name == _STARTED}
+    for folder in sorted((written | started) - summaries.keys()):
         if not summaries:
             raise CommandError(f"The export {folder} is unfinished: it has no {SUMMARY}.")
         if folder in written:
@@ -155,6 +155,20 @@ def _chosen_files(
     return source
 
 
+def _single_file_format(path: Path, forced: Format | None) -> Format:
+    """Return the format of a file that is imported by itself. Raises CommandError if it has none."""
+    if not path.is_file():
+        raise CommandError(f"{path} is not a regular file; save its content to one.")
+    kind = forced or _format_of(path) or content_of(path).format
+    if kind:
+        return kind
+    if damage := damage_in(path):
+        raise CommandError(f"{path}: {damage}.")
+    if cause := content_of(path).cause:
+        raise CommandError(f"{path} is {cause}.")
+    raise CommandError(f"The format of {path} is unknown; save it as CSV, JSON, Ion or .xlsx, or add --format.")
+
+
 def natural_order(path: Path) -> list[str]:
     """Return a sort key that puts batch2 before batch10."""
     return [re.sub("[0-9]+", lambda digits: digits[0].zfill(64), part) for part in path.parts]
@@ -167,7 +181,7 @@ def _files_in(folder: Path) -> list[Path]:
         if not path.name.startswith((".", "~$", "__MACOSX")):
             if path.is_file():
                 files.append(path)
-            elif path.is_dir() and not folder.resolve().is_relative_to(path.resolve()):
+            elif path.is_dir() and not folder.resolve().is_relative_to(path.resolve()):  # a link may form a cycle
                 files += _files_in(path)
     return files
 
@@ -179,10 +193,12 @@ def _format_of(path: Path) -> Format | None:
 
 def _text_format_of(path: Path) -> Format | None:
     """Return the format of a text file. A workbook beside text files is often their original, so it gets none."""
-    return None if (kind := _format_of(path)) == "XLSX" else kind
+    kind = _format_of(path)
+    return None if kind == "XLSX" else kind
 
 
 def _add_files(source: Source, files: list[Path], format_of: Callable[[Path], Format | None]) -> None:
+    """Add the files to which `format_of` gives a format, and warn of the others."""
     for file in files:
         if kind := format_of(file):
             source.files.append((file, kind))
@@ -201,11 +217,12 @@ def _is_pipeline_manifest(path: Path) -> bool:
 
 def _add_pipeline_export(source: Source, manifests: list[Path], files: list[Path]) -> None:
     """Add the files of an export of Data Pipeline or EMR."""
-    if manifests[1:]:
+    if len(manifests) > 1:
         folders = ", ".join(str(each.parent) for each in manifests)[:1_000]
         raise CommandError(f"There are several exports of Data Pipeline; import one of {folders}.")
     for entry in _read(manifests[0], msgspec.json.Decoder(_PipelineManifest).decode, source.reporter).entries:
-        if (path := manifests[0].parent / PurePosixPath(entry.url).name).is_file():
+        path = manifests[0].parent / PurePosixPath(entry.url).name
+        if path.is_file():
             source.files.append((path, "DYNAMODB_JSON"))
         elif entry.mandatory:
             raise CommandError(f"The export is incomplete: {path} is missing.")
@@ -221,6 +238,7 @@ def _schema_in(*folders: Path) -> Path | None:
 
 
 def _is_schema(path: Path, name: str) -> bool:
+    """Return whether the file has this name and looks like a schema, in UTF-8 or UTF-16."""
     is_small = path.name == name and path.is_file() and path.stat().st_size < 1 << 20
     return is_small and b"KeySchema" in path.read_bytes().replace(b"\0", b"")
 
@@ -230,10 +248,12 @@ def _exports(
 ) -> Source:
     """Choose the newest full export, and the incremental ones after it."""
     summaries = {folder: each for folder, each in summaries.items() if each.name == name} or summaries
-    if len(tables := {each.table_arn: f"{folder} ({each.name})" for folder, each in summaries.items()}) > 1:
+    tables = {each.table_arn: f"{folder} ({each.name})" for folder, each in summaries.items()}
+    if len(tables) > 1:
         raise CommandError(f"{root} has exports of several tables; import one of {', '.join(tables.values())}.")
     base_folder, base = max(summaries.items(), key=lambda each: each[1].export_time)
-    source, reached = Source(reporter, base.name, schema or _schema_in(base_folder, root)), base.export_time
+    source = Source(reporter, base.name, schema or _schema_in(base_folder, root))
+    reached = base.export_time  # the time that the chosen exports cover; empty without a full export
     for path in dict.fromkeys(folder / SCHEMA_FILE for folder in (base_folder, root)):
         if source.schema is None and path.is_file():
             source.reporter.warn(f"{path}: skipped, because it is broken: it has no KeySchema")
@@ -244,7 +264,7 @@ def _exports(
         source.reporter.warn(f"{root}: there is no full export, so only the changed items are imported")
     for folder, each in sorted(summaries.items(), key=lambda each: each[1].export_from_time):
         if each.export_to_time > reached and each.table_id == base.table_id:
-            if "" < reached < each.export_from_time:
+            if reached and reached < each.export_from_time:
                 source.reporter.warn(f"{folder}: no export has the changes from {reached} to {each.export_from_time}")
             elif each.export_from_time < reached:  # it has no line for an item that was added and deleted within it
                 source.reporter.warn_incomplete(
@@ -252,7 +272,8 @@ def _exports(
                     "items may keep an outdated state; export again from that time"
                 )
             _add_export(source, folder / FILES, folder.resolve().parent / "data", each)
-            source.incremental, reached = True, each.export_to_time
+            source.incremental = True
+            reached = each.export_to_time
     return source
 
 
@@ -261,7 +282,8 @@ def _add_unlisted(source: Source, data: Path, listed: set[Path]) -> None:
 
     The user's files come first, so that they replace no exported row.
     """
-    exported, source.files = source.files, []
+    exported = source.files
+    source.files = []
     starts = {file.name[:NAME_LETTERS] for file, _ in exported}
     for file in sorted(set(_files_in(data)) - listed - {file for file, _ in exported}):
         if _EXPORTED_NAME.search(file.name) or any(start in file.name for start in starts):
@@ -278,13 +300,15 @@ def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -
 
     Only the last part of an object's key counts, because people download exports without their prefix.
     """
-    entries, kind = _read(manifest, data_files, source.reporter), summary.output_format
+    entries = _read(manifest, data_files, source.reporter)
+    kind = summary.output_format
     listed = sum(entry.item_count for entry in entries)
     if summary.item_count is not None and listed < summary.item_count:
         raise CommandError(f"The export is incomplete: {manifest} lists {listed} of its {summary.item_count} items.")
     paths = [data / PurePosixPath(entry.key).name for entry in entries]
     for entry, path in zip(entries, paths, strict=True):
-        source.counts[path] = source.counts[path.with_suffix("")] = entry.item_count
+        unpacked = path.with_suffix("")  # the user may have decompressed it
+        source.counts[path] = source.counts[unpacked] = entry.item_count
         if path.is_file():
             with path.open("rb") as file:
                 digest = hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).digest()
@@ -293,7 +317,7 @@ def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -
             else:
                 problem = "its checksum differs from the manifest's; if you have edited it, unpack it"
                 source.reporter.warn_incomplete(f"{path}: skipped, because {problem}")
-        elif (unpacked := path.with_suffix("")).is_file():
+        elif unpacked.is_file():
             source.files.append((unpacked, kind))
         elif entry.item_count:
             raise CommandError(f"The export is incomplete: {path} is missing.")
@@ -304,10 +328,13 @@ def _read(path: Path, decode: Callable[[bytes], T], reporter: ImportReporter) ->
     """Decode a manifest, and compare it with the checksum beside it, if there is one."""
     content = read_limited(path, FILE_BYTES_MAX if path.name == SUMMARY else FILES_BYTES_MAX)
     try:
-        manifest = decode(text := decode_text(content).encode())
+        text = decode_text(content).encode()
+        manifest = decode(text)
     except (msgspec.DecodeError, TextError, RecursionError) as error:
         raise CommandError(f"The manifest {path} is not valid: {error}.") from None
-    if (checksum := path.with_suffix(".md5")).is_file() and (expected := _MD5.match(read_limited(checksum))):
+    checksum = path.with_suffix(".md5")
+    expected = _MD5.match(read_limited(checksum)) if checksum.is_file() else None
+    if expected:
         # Editors and Git change the encoding and the line ends, which does no harm.
         digests = [hashlib.md5(each, usedforsecurity=False).digest() for each in (content, text, text.rstrip())]
         if not any(expected[0] in (b64encode(each), each.hex().encode()) for each in digests):

@@ -1,4 +1,9 @@
-"""Finds the tables that an import's files define or fill, and decides each one's name and schema. It writes nothing."""
+"""Finds the tables that an import's files define or fill, and decides each one's name and schema.
+
+It writes nothing. Some rows name their table, as in a saved BatchWriteItem request. Others are *unnamed*, as in CSV,
+and go to their file's *home*: the table that the file or a schema near it defines, or else the default table. A new
+table's schema comes from --key, from a schema file, or from a definition in the data files.
+"""
 
 from __future__ import annotations
 
@@ -42,15 +47,19 @@ class TableInFiles:
     def sample(self, row: FileRow, keys: tuple[str, ...], kind: Format) -> None:
         """Count a row, and learn from it if it is among the first."""
         self.rows += 1
-        for name, value in row.item.items() if isinstance(row.item, dict) and self.rows <= SAMPLE_ROWS else ():
+        if not isinstance(row.item, dict) or self.rows > SAMPLE_ROWS:
+            return
+        for name, value in row.item.items():
             has_room = name in keys or (len(self.types) < SAMPLE_NAMES and len(name) <= KEY_NAME_SIZE_MAX)
-            if has_room and isinstance(value, dict) and (kinds := value.keys() & {"S", "N", "B"}):
+            if not has_room or not isinstance(value, dict):
+                continue
+            if kinds := value.keys() & {"S", "N", "B"}:
                 self.types.setdefault(name, min(kinds))
                 if name in keys and not (kind == "CSV" and is_number(value.get("S", ""))):
                     self.words.add(name)
 
     def add(self, other: TableInFiles) -> None:
-        """Take in the files and rows of another."""
+        """Merge the files and rows of `other` into this table."""
         self.files |= other.files
         self.types = other.types | self.types
         self.rows += other.rows
@@ -76,9 +85,13 @@ class FileSurvey:
     """
 
     def __init__(self, client: RouterClient, source: Source, options: ImportOptions) -> None:
-        self._client, self._source, self._options = client, source, options
+        self._client = client
+        self._source = source
+        self._options = options
         self._wanted = dict(filter(None, (options.key, options.sort_key)))
+        """The attributes of --key and --sort-key, each with its type or an empty string."""
         self._given = read_schema(source.schema) if source.schema and not self._wanted else None
+        """The schema in the schema file, unless --key overrides it."""
         self._given_name = self._given.name if self._given else ""
         if self._given and self._given.specified_ttl:  # applying it would delete items that such imports have kept
             advice = "to let items expire, run aws dynamodb update-time-to-live"
@@ -87,14 +100,21 @@ class FileSurvey:
         self.keys = tuple(self._wanted) or self._known_keys()
         self.tables: dict[str, TableInFiles] = defaultdict(TableInFiles)
         self.homes: dict[Path, str] = {}
-        self._first_error, self._has_writes = "", False
+        self._first_error = ""
+        self._has_writes = False
         self._defined_in: dict[Path, list[str]] = defaultdict(list)
-        unnamed = {
-            path: self._read(path, kind) for path, kind in source.files[: SAMPLE_ROWS if source.counts else None]
-        }
+        """The tables that files without rows define, by folder."""
+        self._read_files()
+
+    def _read_files(self) -> None:
+        """Fill `tables` and `homes`. An export has only one table, so its first files are enough."""
+        source = self._source
+        files = source.files[:SAMPLE_ROWS] if source.counts else source.files
+        unnamed = {path: self._read(path, kind) for path, kind in files}
         for path, found in unnamed.items():
             if found is not None:
-                self.tables[self.homes.setdefault(path, self._home(path))].add(found)
+                home = self.homes.setdefault(path, self._home(path))
+                self.tables[home].add(found)
         self._warn_of_strays([path for path, found in unnamed.items() if found and found.types])
         if "" in self.tables and not self.tables[""].types and len(self.tables) > 1:
             del self.tables[""]  # only empty or broken files, which are reported with their rows
@@ -103,31 +123,37 @@ class FileSurvey:
 
     def targets(self) -> dict[str, TableToFill | None]:
         """Choose and check the table to fill for each of `tables`. It is None if --name leaves that one out."""
-        tables, chosen = dict(self.tables), self._options.name
+        tables = dict(self.tables)
+        chosen = self._options.name
         unnamed = tables.pop("", TableInFiles())
         home = min(tables, default=self._default)
-        if unnamed.rows and not (chosen and len(tables) == 1 and unnamed.files <= tables[home].files):
+        joins_only_table = chosen and len(tables) == 1 and unnamed.files <= tables[home].files
+        if unnamed.rows and not joins_only_table:
             home = self._default
         tables.setdefault(home, TableInFiles()).add(unnamed)
         if len(tables) == 1:
             if not chosen and self._given_name not in ("", home):
                 problem = f"{self._source.schema} defines {self._given_name}, but the files name {home}"
                 raise CommandError(f"{problem}; give --name the table to fill.")
-            return dict.fromkeys([home, ""], self._target(chosen or home, tables[home], self._given, is_only=True))
+            target = self._target(chosen or home, tables[home], self._given, is_only=True)
+            return {home: target, "": target}
         if chosen and chosen not in tables:
             names = ", ".join(tables)[:500]
             raise CommandError(f"The files have the tables {names}; give --name one of them, or omit it.")
-        owner = chosen if chosen and self._given_name not in tables else self._default
-        targets = {
-            name: self._target(name, found, self._given if name == owner else None, is_only=bool(chosen))
-            if name == (chosen or name)
-            else None
-            for name, found in tables.items()
-        }
+        schema_owner = chosen if chosen and self._given_name not in tables else self._default
+        targets: dict[str, TableToFill | None] = {}
+        for name, found in tables.items():
+            if chosen and name != chosen:
+                targets[name] = None
+            else:
+                given = self._given if name == schema_owner else None
+                targets[name] = self._target(name, found, given, is_only=bool(chosen))
         if chosen:
             others = ", ".join(name for name in tables if name != chosen)
             self._source.reporter.warn(f"--name chooses one table, and leaves out {others}.")
-        return targets | ({"": targets[self._default]} if self._default in targets else {})
+        if self._default in targets:
+            targets[""] = targets[self._default]
+        return targets
 
     def _warn_of_strays(self, paths: list[Path]) -> None:
         """Warn of a file that goes into a table named after another file: it was probably meant for its own."""
@@ -139,6 +165,7 @@ class FileSurvey:
                 self._source.reporter.warn(f"{path}: it goes into the same table as the file named {home}; {advice}")
 
     def _known_keys(self) -> tuple[str, ...]:
+        """Return the key attributes of the schema file or of the existing table, if there is either."""
         try:
             schema = self._given or described(self._client, self._options.name or self._default)
         except CommandError:  # the files may name their tables
@@ -146,8 +173,10 @@ class FileSurvey:
         return schema.keys.attributes if schema else ()
 
     def _read(self, path: Path, kind: Format) -> TableInFiles | None:
-        """Survey one file, and return its rows that name no table, or None if it has only other things."""
-        findings, unnamed, has_names = Findings(), TableInFiles(files={path}), False
+        """Survey one file, and return its unnamed rows, or None if it has only named rows and definitions."""
+        findings = Findings()
+        unnamed = TableInFiles(files={path})
+        has_names = False
         with path.open("rb") as file:
             for row in file_rows(file, kind, self._options, findings, self.keys, {}):
                 if row.table:
@@ -171,8 +200,10 @@ class FileSurvey:
         return unnamed if unnamed.rows or not (has_names or findings.definitions) else None
 
     def _define(self, path: Path, name: str, definition: dict[str, Any], *, is_alone: bool) -> None:
+        """Record a file's definition of a table. `is_alone` means that the file has no rows."""
         unnamed = definition | {"TableName": ""}  # --name may replace a name that is not valid
-        found, schema = self.tables[name], checked_schema(unnamed, f"{path} ({name})" if name else str(path))
+        found = self.tables[name]
+        schema = checked_schema(unnamed, f"{path} ({name})" if name else str(path))
         if found.definition is not None and found.definition.table != schema.table:
             raise CommandError(f"{path} defines the table {name} differently than another file; import one.")
         found.definition = replace(schema, ttl_attribute=schema.ttl_attribute or schema.specified_ttl)
@@ -183,14 +214,21 @@ class FileSurvey:
 
     def _home(self, path: Path) -> str:
         """Return the table with the file's name, or the only one that a schema file beside or above it defines."""
-        for names in filter(None, map(self._defined_in.get, path.parents)):
+        for folder in path.parents:
+            names = self._defined_in.get(folder)
+            if not names:
+                continue
             stem = path.name.partition(".")[0]
-            return stem if stem in (*names, self._given_name) else names[0] if len(set(names)) == 1 else ""
+            if stem in names or stem == self._given_name:
+                return stem
+            return names[0] if len(set(names)) == 1 else ""
         return ""
 
     def _target(self, name: str, found: TableInFiles, given: TableSpec | None, *, is_only: bool) -> TableToFill:
         """Choose a table's schema. Among several tables, --key applies to those that have no other schema."""
-        defined = found.definition or (self.tables[""].definition if is_only and "" in self.tables else None)
+        defined = found.definition
+        if not defined and is_only and "" in self.tables:
+            defined = self.tables[""].definition
         given = given or defined
         if self._wanted and (is_only or not (given or described(self._client, name))):
             given = self._keyed(name, found, defined)
@@ -202,16 +240,20 @@ class FileSurvey:
             raise
         if existing and given:
             check_key_types(name, existing, given, [key for key, kind in self._wanted.items() if not kind])
-        for key, kind in self._wanted.items() if existing is None and given is not defined else ():
-            if not kind and key in found.types.keys() - found.words:
-                self._source.reporter.warn(f"The key {key!r} is stored as a string; for a number, name it as {key}:N.")
+        if existing is None and given is not defined:
+            for key, kind in self._wanted.items():
+                if not kind and key in found.types.keys() - found.words:
+                    self._source.reporter.warn(
+                        f"The key {key!r} is stored as a string; for a number, name it as {key}:N."
+                    )
         if schema := existing or given:
             return TableToFill(name, schema, existing is not None, found)
         if self._first_error and not found.types:
             raise CommandError(f"{self._first_error}.")
         if self._first_error:
             self._source.reporter.warn(self._first_error)
-        names, whose = ", ".join(found.types)[:500] or "none", "the table's key" if is_only else f"the key of {name}"
+        names = ", ".join(found.types)[:500] or "none"
+        whose = "the table's key" if is_only else f"the key of {name}"
         raise MissingKeyError(
             f"The files do not name {whose}; add --key NAME and perhaps --sort-key NAME, or --schema with "
             f"the output of aws dynamodb describe-table. Attributes: {names}."
@@ -223,10 +265,10 @@ class FileSurvey:
         A key without a type gets that of the first rows. A definition with the same key is kept, with its indexes.
         """
         if defined is not None:
-            keys, types = defined.keys.attributes, defined.attribute_types
-            if keys[: len(self.keys)] == self.keys and all(
-                kind in ("", types[key]) for key, kind in self._wanted.items()
-            ):
+            keys = defined.keys.attributes
+            types = defined.attribute_types
+            has_same_names = keys[: len(self.keys)] == self.keys
+            if has_same_names and all(kind in ("", types[key]) for key, kind in self._wanted.items()):
                 return defined
             self._source.reporter.warn(
                 f"The files define {name} with the key {', '.join(keys)}; --key replaces that and the indexes."

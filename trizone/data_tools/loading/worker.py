@@ -26,7 +26,7 @@ MESSAGE_BYTES_MAX: Final = 2 << 20
 
 
 class ImportJob(msgspec.Struct):
-    """`file` is relative to the worker's folder. `variables` override the AWS variables of the environment."""
+    """An import to run. `file` is relative to the worker's folder. `variables` override the AWS environment."""
 
     endpoint: Endpoint
     variables: dict[str, str]
@@ -35,7 +35,7 @@ class ImportJob(msgspec.Struct):
 
 
 class WorkerMessage(msgspec.Struct, omit_defaults=True):
-    """One field is set. The worker sends any number of `progress` events, and then a `result` or an `error`."""
+    """A line from the worker, with one field set: any number of `progress` events, then a `result` or an `error`."""
 
     progress: ProgressEvent | None = None
     result: ImportResult | None = None
@@ -50,7 +50,8 @@ async def import_in_worker(job: ImportJob, folder: Path, on_progress: ProgressCa
     """
     request = msgspec.json.encode(job, enc_hook=str)
     worker = await asyncio.create_subprocess_exec(
-        *(*COMMAND, str(os.getpid())),
+        *COMMAND,
+        str(os.getpid()),
         cwd=folder,
         env={**os.environ, "TMPDIR": str(folder)},
         stdin=asyncio.subprocess.PIPE,
