@@ -1,4 +1,8 @@
-"""The change that a transform makes to one item, its conditional UpdateItem, and its units. Pure."""
+"""Plans a backfill's change of one item: its conditional UpdateItem, and its write units. Pure.
+
+A *transform* is the user's template or function, which computes a new item from an old one. The write is *guarded*:
+conditional on every attribute that the transform read or changed, so that it never overwrites a concurrent write.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,7 @@ class UnconvertibleError(Exception):
 
 
 class LackingInputError(Exception):
-    """The item lacks an attribute that a template names, and is left."""
+    """The item lacks an attribute that a template names, and stays unchanged."""
 
 
 class UnsafeTransformError(CommandError):
@@ -44,7 +48,7 @@ class ProposedItem(NamedTuple):
 
 
 Transform: TypeAlias = Callable[[Item], ProposedItem | None]
-"""Takes a canonical item. Raises UnconvertibleError and LackingInputError."""
+"""Maps a canonical item to its new form, or to None to leave it. Raises UnconvertibleError and LackingInputError."""
 
 
 Overwrite: TypeAlias = Literal["replaced", "retyped", "removed"]
@@ -52,7 +56,10 @@ Overwrite: TypeAlias = Literal["replaced", "retyped", "removed"]
 
 
 class GuardedChange(NamedTuple):
-    """`names` are the attributes that differ, `request` is UpdateItem's without the table, `units` include indexes."""
+    """The planned change of one item.
+
+    `names` are the attributes that differ. `request` is the UpdateItem without its table. `units` include the indexes.
+    """
 
     old: Item
     new: Item
@@ -81,19 +88,23 @@ class ChangePlanner:
 
     def __init__(self, table: Table, transform: Transform, *, allow_removal: bool) -> None:
         self.table = table
-        self._transform, self._allow_removal = transform, allow_removal
+        self._transform = transform
+        self._allow_removal = allow_removal
         self._projections = [IndexProjection(table, index) for index in table.local_indexes + table.global_indexes]
 
     def needs_change(self, item: Item) -> bool:
         """Return whether the transform would change the item."""
         old = _canonical(item)
-        return (proposed := self._transform(old)) is not None and proposed.item != old
+        proposed = self._transform(old)
+        return proposed is not None and proposed.item != old
 
     def plan(self, item: Item) -> GuardedChange | None:
         """Return the item's change, or None if it stays as it is. Raises UnsafeTransformError too."""
         old = _canonical(item)
-        if (proposed := self._transform(old)) is None or (new := proposed.item) == old:
+        proposed = self._transform(old)
+        if proposed is None or proposed.item == old:
             return None
+        new = proposed.item
         names = sorted(name for name in old.keys() | new.keys() if old.get(name) != new.get(name))
         self._check_safety(old, new, names)
         try:
@@ -105,12 +116,15 @@ class ChangePlanner:
         return GuardedChange(old, new, names, request, self._units(old, new))
 
     def _check_safety(self, old: Item, new: Item, names: list[str]) -> None:
+        """Refuse a transform that changes the key, removes attributes without permission, or is not idempotent."""
+
         def refusal(what: str, advice: str) -> UnsafeTransformError:
             return UnsafeTransformError(f"The transform {what} the item {key_text(key_of(self.table, old))}. {advice}")
 
         if keys := [name for name in names if name in self.table.keys.attributes]:
             raise refusal(f"changes or drops the key {keys[0]} of", "The key must stay as it is.")
-        if (removed := [name for name in names if name not in new]) and not self._allow_removal:
+        removed = [name for name in names if name not in new]
+        if removed and not self._allow_removal:
             raise refusal(f"removes {removed[0]} from", "Return the whole item, or pass --allow-removal.")
         try:
             if self.needs_change(new):
@@ -121,13 +135,13 @@ class ChangePlanner:
             raise refusal(f"fails ({error}) on its own result for", _RECOGNISE) from None
 
     def _units(self, old: Item, new: Item) -> float:
-        sizes = item_size(old), item_size(new)
-        units = capacity.write_units(charged_size(self.table, old, sizes[0]), charged_size(self.table, new, sizes[1]))
+        """Return the write units of the change, on the table and all its indexes."""
+        old_size = item_size(old)
+        new_size = item_size(new)
+        units = capacity.write_units(charged_size(self.table, old, old_size), charged_size(self.table, new, new_size))
         for projection in self._projections:
-            before, after = (
-                projection.entry(b"", old, dump(old), sizes[0]),
-                projection.entry(b"", new, dump(new), sizes[1]),
-            )
+            before = projection.entry(b"", old, dump(old), old_size)
+            after = projection.entry(b"", new, dump(new), new_size)
             units += capacity.index_write_units(
                 before.size if before else 0,
                 after.size if after else 0,
@@ -152,7 +166,10 @@ def _canonical(item: Item) -> Item:
 def _request(table: Table, old: Item, new: Item, names: list[str], reads: Collection[str]) -> dict[str, Any]:
     """Build the UpdateItem. Its condition covers the written attributes, so it is applied once even if sent twice."""
     guarded = sorted({*names, *reads} - set(table.keys.attributes))
-    terms, sets, removals, values = ["attribute_exists(#k)"], [], [], {}
+    terms = ["attribute_exists(#k)"]
+    sets = []
+    removals = []
+    values = {}
     for at, name in enumerate(guarded):
         terms.append(f"#a{at} = :o{at}" if name in old else f"attribute_not_exists(#a{at})")
         if name in old:
@@ -163,12 +180,17 @@ def _request(table: Table, old: Item, new: Item, names: list[str], reads: Collec
         elif name in names:
             removals.append(f"#a{at}")
     condition = " AND ".join(terms)
-    if 2 * len(terms) - 1 > OPERATORS_MAX or len(condition) > EXPRESSION_SIZE_MAX:
+    operators = 2 * len(terms) - 1  # one in each term, and the ANDs between them
+    if operators > OPERATORS_MAX or len(condition) > EXPRESSION_SIZE_MAX:
         raise UnconvertibleError(
             f"One condition cannot guard the {len(guarded)} attributes that were read or written; "
             "read fewer, for example with item | {…} in place of {**item, …}"
         )
-    sections = (f"{verb} {', '.join(parts)}" for verb, parts in (("SET", sets), ("REMOVE", removals)) if parts)
+    sections = []
+    if sets:
+        sections.append(f"SET {', '.join(sets)}")
+    if removals:
+        sections.append(f"REMOVE {', '.join(removals)}")
     return {
         "Key": key_of(table, old),
         "UpdateExpression": " ".join(sections),

@@ -1,4 +1,7 @@
-"""How far a backfill has come, and the file format for that. Pure.
+"""The progress of a backfill, and its file format. Pure.
+
+A backfill scans its table twice, in parallel segments. The first pass writes the changes, and the final pass counts the
+items that still need one.
 
 The file holds a `BackfillCheckpoint`, as `trizone.toolkit.local.checkpoint_format` describes. Beside it, a file of JSON
 lines has {"Key": …, "Error": …} for each failed item.
@@ -16,7 +19,11 @@ from trizone.toolkit.local.checkpoint_format import decode_progress, encode_prog
 
 FORMAT: Final = 1
 Verdict: TypeAlias = Literal["changed", "unchanged", "lacking", "deleted", "failed", "remaining", "late", "checked"]
-"""The final pass gives the last three. A late item fails there, after a first pass without failures."""
+"""What happened to an item.
+
+The final pass gives the last three: a "remaining" item still needs the change, a "checked" one does not, and a "late"
+one fails there after a first pass without failures.
+"""
 _WORDS: Final[dict[Verdict, str]] = {
     "unchanged": "left as they are",
     "lacking": "left for lack of an attribute",
@@ -35,7 +42,7 @@ class ItemOutcome(NamedTuple):
 
 
 class BackfillSubject(msgspec.Struct, frozen=True):
-    """What must be the same for a run to resume. `transform` is a SHA-256 of the code or the templates."""
+    """The table and the transform, which must match for a run to resume. `transform` is its definition's SHA-256."""
 
     endpoint: str
     region: str
@@ -44,7 +51,7 @@ class BackfillSubject(msgspec.Struct, frozen=True):
     transform: str
 
     def difference(self, other: BackfillSubject) -> str:
-        """Say what this one is for and the other is not, or return "" if they are equal."""
+        """Return the words after "The file is for" that set this subject apart from `other`, or "" if none do."""
         if (self.endpoint, self.region, self.table) != (other.endpoint, other.region, other.table):
             return f"the table {self.table} at {self.endpoint} in {self.region}"
         if self.table_id != other.table_id:
@@ -53,16 +60,17 @@ class BackfillSubject(msgspec.Struct, frozen=True):
 
 
 class SegmentCursor(msgspec.Struct):
-    """All items of a segment up to the key `after` are finished."""
+    """The position in one scan segment: all items up to the key `after` are finished."""
 
     after: Item | None = None
     done: bool = False
 
 
 class BackfillCheckpoint(msgspec.Struct):
-    """`counting` is set in the final pass. The counts and `failed_bytes` of the list cover the finished items.
+    """The saved progress of a backfill.
 
-    `undo_bytes` is the least size of the undo file, and 0 without one.
+    `counting` is set in the final pass. The counts, and the first `failed_bytes` of the list of failures, cover the
+    finished items. `undo_bytes` is the least size of the undo file, and 0 without one.
     """
 
     subject: BackfillSubject
@@ -96,20 +104,26 @@ class BackfillCheckpoint(msgspec.Struct):
     def overwrite_summary(self, label: str = "Values replaced") -> str:
         """Return a sentence such as "Values replaced: 12, of which 3 with another type; removed: 2."."""
         replaced, retyped, removed = (self.overwrites.get(each, 0) for each in get_args(Overwrite))
-        text = f"{label}: {replaced:,}" + (f", of which {retyped:,} with another type" if retyped else "")
-        return text + (f"; removed: {removed:,}." if removed else ".")
+        text = f"{label}: {replaced:,}"
+        if retyped:
+            text += f", of which {retyped:,} with another type"
+        if removed:
+            text += f"; removed: {removed:,}"
+        return f"{text}."
 
     def advance(self, segment: int, key: Item, outcome: ItemOutcome) -> None:
         """Count the segment's next item as finished."""
         self.segments[segment].after = key
         self.counts[outcome.verdict] = self.count(outcome.verdict) + 1
         self.write_units += outcome.units
-        for kind, _ in outcome.change.overwrites() if outcome.change else ():
-            self.overwrites[kind] = self.overwrites.get(kind, 0) + 1
+        if outcome.change:
+            for kind, _ in outcome.change.overwrites():
+                self.overwrites[kind] = self.overwrites.get(kind, 0) + 1
 
     def start_counting(self) -> None:
         """Begin the final pass."""
-        self.segments, self.counting = [SegmentCursor() for _ in self.segments], True
+        self.segments = [SegmentCursor() for _ in self.segments]
+        self.counting = True
 
 
 def encode_checkpoint(checkpoint: BackfillCheckpoint) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The checkpoint and the list of failed items on disk. The list's file also holds the lock."""
+"""Stores a backfill's checkpoint and its list of failed items. The list's file is also the lock against other runs."""
 
 from __future__ import annotations
 
@@ -18,26 +18,26 @@ from trizone.toolkit.local.data_directory import draft_of
 
 
 class CheckpointFiles(CheckpointFile):
-    """One run at a time holds them, until `close`. All methods raise CommandError."""
+    """The two files of one backfill, locked until `close`. All methods raise CommandError."""
 
     def __init__(self, path: Path) -> None:
         super().__init__(path, "backfill", ".failed.jsonl")
-        self.failed_path, self._failed = self._lock_path, self._lock
+        self.failed_path = self._lock_path
+        self._failed = self._lock
 
     def load(self, fresh: BackfillCheckpoint, *, restart: bool, has_undo_file: bool) -> BackfillCheckpoint:
-        """Return the saved checkpoint of the same subject, or else `fresh`."""
+        """Return the saved checkpoint, or `fresh` if there is none. One of another table or transform is an error."""
         with self._reporting():
-            if (data := self.read()) is None or restart:
+            data = self.read()
+            if data is None or restart:
                 return fresh
             try:
                 saved = decode_checkpoint(data)
             except ValueError as error:
                 raise self.unusable(str(error)) from None
             if difference := saved.subject.difference(fresh.subject):
-                if (
-                    not saved.count("changed")
-                    and replace(saved.subject, transform=fresh.subject.transform) == fresh.subject
-                ):
+                is_same_table = replace(saved.subject, transform=fresh.subject.transform) == fresh.subject
+                if is_same_table and not saved.count("changed"):
                     return fresh  # a corrected transform
                 raise self.unusable(f"is for {difference}")
             if self.failed_path.stat().st_size < saved.failed_bytes:
@@ -47,7 +47,7 @@ class CheckpointFiles(CheckpointFile):
             return saved
 
     def uses(self, path: Path) -> bool:
-        """Return whether the path is that of the checkpoint, its draft or the list."""
+        """Return whether the path is that of the checkpoint, its temporary file or the list."""
         return os.path.realpath(path) in map(os.path.realpath, (self.path, draft_of(self.path), self.failed_path))
 
     def drop_failures_after(self, size: int) -> None:
@@ -60,7 +60,8 @@ class CheckpointFiles(CheckpointFile):
         rest = line = json.dumps({"Key": key, "Error": error}).encode() + b"\n"
         with self._reporting():
             while rest:
-                rest = rest[self._failed.write(rest) :]
+                written = self._failed.write(rest)
+                rest = rest[written:]
         return len(line)
 
     def first_failures(self, count: int) -> list[tuple[Item, str]]:

@@ -1,4 +1,7 @@
-"""The table of a backfill. Requests name a table only by its name, so this keeps them from a later one of that name."""
+"""Describes the table of a backfill, and stops the backfill if that table is deleted and created again.
+
+Requests identify a table only by its name, so the table is described again at short intervals.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,9 @@ class DescribedTable:
     """
 
     def __init__(self, client: EndpointClient, name: str) -> None:
-        self._client, self._name, self._region = client, name, client.identity()["AWS_REGION"]
+        self._client = client
+        self._name = name
+        self._region = client.identity()["AWS_REGION"]
         try:
             self.description: dict[str, Any] = client.call("DescribeTable", TableName=name)["Table"]
         except EndpointError as error:
@@ -41,13 +46,15 @@ class DescribedTable:
             raise CommandError(f"{client.endpoint} has no table {name} in {self._region}.", 1) from None
         self.schema = checked_schema({"Table": self.description}, f"of {name}").table
         self.warnings = replication_warnings(self._eventual_regions(), self._region)
-        self._lock, self._trusted_until = threading.Lock(), 0.0
+        self._lock = threading.Lock()
+        self._trusted_until = 0.0
         client.failures_max = OUTAGE_FAILURES_MAX  # only now, so that a wrong endpoint is reported soon
         client.before_attempt = self._before_attempt
 
     def subject(self, transform: str) -> BackfillSubject:
-        """Return the subject of a backfill of this table, given the fingerprint of its transform."""
-        name, table_id = self._name.rpartition("/")[2], identity_of(self.description)
+        """Return what identifies this backfill in a checkpoint, given the fingerprint of its transform."""
+        name = self._name.rpartition("/")[2]  # it may be an ARN
+        table_id = identity_of(self.description)
         return BackfillSubject(str(self._client.endpoint), self._region, name, table_id, transform)
 
     def verify(self) -> None:
@@ -58,20 +65,26 @@ class DescribedTable:
             raise TableRecreatedError(sentence, 1)
 
     def _eventual_regions(self) -> set[str]:
-        """Look also for a global table of version 2017.11.29, which needs a stream and may not show its replicas."""
+        """Return the regions in which the table has eventually consistent replicas.
+
+        A global table of version 2017.11.29 has a stream, and may show its replicas only in DescribeGlobalTable.
+        """
         table = self.description
         if not table.get("Replicas") and (table.get("StreamSpecification") or {}).get("StreamEnabled"):
-            with suppress(EndpointError):  # it is none, or the user may not ask
+            with suppress(EndpointError):  # it is not a global table, or the user may not ask
                 answer = self._client.call("DescribeGlobalTable", GlobalTableName=self._name.rpartition("/")[2])
-                if self._region in (regions := eventual_regions(answer.get("GlobalTableDescription") or {})):
+                regions = eventual_regions(answer.get("GlobalTableDescription") or {})
+                if self._region in regions:
                     return regions
         return eventual_regions(table)
 
     def _before_attempt(self, operation: str) -> None:
+        """Verify the table before a request, unless the last description is still trusted."""
         if operation == "DescribeTable":
             return
         with self._lock:
-            if (began := time.monotonic()) >= self._trusted_until:
+            began = time.monotonic()
+            if began >= self._trusted_until:
                 self.verify()
                 now = time.monotonic()
                 self._trusted_until = now + min(TRUST_MAX_S, max(TRUST_MIN_S, TRUST_FACTOR * (now - began)))

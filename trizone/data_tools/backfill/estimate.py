@@ -1,4 +1,7 @@
-"""Extrapolates the units, the cost and the time of a backfill from a dry run's sample. Pure."""
+"""Extrapolates the units, the cost and the time of a backfill from a dry run's sample. Pure.
+
+A backfill reads its table twice: one pass writes the changes, and a final pass counts what remains.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from trizone.dynamo.capacity import READ_UNIT_SIZE
 
 PRICES: Final = Prices()
 _RAMP_PAGES: Final = 3
-"""A segment begins with small pages, which cost a whole unit each."""
+"""A scan segment begins with small pages, which cost a whole unit each."""
 
 
 class Estimate(NamedTuple):
@@ -28,15 +31,24 @@ class Estimate(NamedTuple):
 def estimate(
     sample: BackfillCheckpoint, size: int, table: dict[str, Any], read_limit: int, write_limit: int
 ) -> Estimate:
-    """Extrapolate a sample of `size` bytes to the table that DescribeTable has described."""
+    """Extrapolate a sample of `size` bytes to the table that DescribeTable has described. Limits are units/s."""
     total = table.get("ItemCount") or 0
     items = total if not sample.is_done and total > sample.scanned > 0 else 0
     factor = items / sample.scanned if items else 1.0
-    writes, reads = sample.write_units * factor, max(_RAMP_PAGES * len(sample.segments), size * factor / READ_UNIT_SIZE)
-    write_price, read_price = PRICES.million_writes, PRICES.million_reads
+    writes = sample.write_units * factor
+    pass_reads = max(_RAMP_PAGES * len(sample.segments), size * factor / READ_UNIT_SIZE)
+    reads = 2 * pass_reads
+
+    write_price = PRICES.million_writes
+    read_price = PRICES.million_reads
     if (table.get("TableClassSummary") or {}).get("TableClass") == "STANDARD_INFREQUENT_ACCESS":
-        write_price, read_price = PRICES.ia_million_writes, PRICES.ia_million_reads
-    regions = len({sample.subject.region, *(each.get("RegionName") for each in table.get("Replicas") or ())})
-    dollars = (regions * writes * write_price + 2 * reads * read_price) / 1e6
-    seconds = max(writes / write_limit, reads / read_limit) + reads / read_limit
-    return Estimate(items, sample.count("changed") * factor, writes, 2 * reads, regions, dollars, seconds)
+        write_price = PRICES.ia_million_writes
+        read_price = PRICES.ia_million_reads
+    replica_regions = {replica.get("RegionName") for replica in table.get("Replicas") or ()}
+    regions = len(replica_regions | {sample.subject.region})
+    dollars = (regions * writes * write_price + reads * read_price) / 1e6
+
+    scan_s = pass_reads / read_limit
+    first_pass_s = max(writes / write_limit, scan_s)
+    seconds = first_pass_s + scan_s
+    return Estimate(items, sample.count("changed") * factor, writes, reads, regions, dollars, seconds)

@@ -1,4 +1,8 @@
-"""The transform of `--transform FILE.py:FUNCTION`: the user's code, run in this process."""
+"""Loads the user's function for `trizone table backfill --transform FILE.py:FUNCTION`, and runs it in this process.
+
+The function gets an item with Python values, and returns the new item or None. The attributes that it reads are
+tracked, so that the write can be conditional on them.
+"""
 
 from __future__ import annotations
 
@@ -22,16 +26,21 @@ from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent, i
 
 _MODULE = "trizone_transform"
 _LOOKS_MAX = 10_000
+"""This many calls that return None are checked for a forgotten `return`."""
 
 
 class FunctionTransform:
-    """Makes one call at a time. `definition` identifies it. The constructor runs the file, and raises CommandError."""
+    """The `Transform` that calls the user's function, from one thread at a time.
+
+    `definition` identifies it in a checkpoint. The constructor runs the file, and raises CommandError.
+    """
 
     def __init__(self, place: str, on_progress: ProgressCallback = ignore_progress) -> None:
         file, _, self.name = place.rpartition(":")
         if not file or not self.name.isidentifier():
             raise CommandError(f"--transform {place!r} is not FILE.py:FUNCTION, such as tiers.py:add_tier.")
-        self._path, self._turn = Path(file).absolute(), threading.Lock()
+        self._path = Path(file).absolute()
+        self._call_lock = threading.Lock()
         try:
             self.source = decode_text(self._path.read_bytes())
         except OSError as error:
@@ -49,18 +58,21 @@ class FunctionTransform:
                     self._decimals.prec = DIGITS_MAX
         except (Exception, SystemExit) as error:
             raise CommandError(f"{file} cannot be loaded: {self._described(error)}.") from None
-        if not callable(function := getattr(module, self.name, None)):
+        function = getattr(module, self.name, None)
+        if not callable(function):
             known = [name for name, each in vars(module).items() if callable(each)]
             raise CommandError(f"{file} has no function {self.name}.{suggestion(closest(self.name, known))}")
         if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
             raise CommandError(f"{self.name} must be a plain function, without async or yield.")
-        self._function, self._looks_left, self._on_progress = function, _LOOKS_MAX, on_progress
+        self._function = function
+        self._looks_left = _LOOKS_MAX
+        self._on_progress = on_progress
         self.definition = [self.name, self.source]
 
     def __call__(self, item: Item) -> ProposedItem | None:
         """Return what the user's function makes of the item, as a `Transform` does."""
         given = plain_item(item)
-        with self._turn, decimal.localcontext(self._decimals):
+        with self._call_lock, decimal.localcontext(self._decimals):
             try:
                 result = self._function(given)
             except (Exception, SystemExit) as error:
@@ -82,11 +94,13 @@ class FunctionTransform:
                 self._on_progress(ProgressEvent("warning", text))
 
     def _described(self, error: BaseException) -> str:
+        """Describe an error, with the last line of the user's file in its traceback."""
         lines = [each.lineno for each in traceback.extract_tb(error.__traceback__) if each.filename == str(self._path)]
         return f"{type(error).__name__}: {error}" + (f" ({self._path.name}, line {lines[-1]})" if lines else "")
 
 
 def _stored(result: object) -> Item:
+    """Convert the function's result to a canonical item. Raises UnconvertibleError."""
     if not isinstance(result, Mapping):
         raise UnconvertibleError(f"The function returned a {type(result).__name__}, and not an item or None")
     try:
@@ -97,7 +111,8 @@ def _stored(result: object) -> Item:
 
 def _checked(name: str, value: AttributeValue) -> AttributeValue:
     try:
-        dump(item := canonical_item({name: value}))  # it refuses lone surrogates
+        item = canonical_item({name: value})
+        dump(item)  # it refuses lone surrogates
     except (ApiError, TypeError) as error:
         raise UnconvertibleError(f"{name!a}: {error.message if isinstance(error, ApiError) else error}") from None
     return item[name]

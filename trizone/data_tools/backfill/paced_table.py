@@ -1,4 +1,8 @@
-"""The requests of a backfill, within its limits on units. Many threads share one `PacedTable`."""
+"""Sends the requests of a backfill within its limits on capacity units. Many threads share one `PacedTable`.
+
+Reads and writes each have a token bucket. A request first *takes* its estimated units, which may wait. Afterwards it
+*settles* the difference from the actual units; a negative amount is a refund.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,7 @@ _ITEM_ERRORS: Final = ("ValidationException", "ItemCollectionSizeLimitExceededEx
 
 
 class WriteHooks(NamedTuple):
-    """`before` gets each change before it is sent, and `not_applied` one that is then known to have had no effect."""
+    """Callbacks of a write: `before` runs before it is sent, and `not_applied` if it is known to have had no effect."""
 
     before: Callable[[GuardedChange], None] = lambda _: None
     not_applied: Callable[[GuardedChange], None] = lambda _: None
@@ -44,11 +48,14 @@ class PacedTable:
     def __init__(
         self, client: EndpointClient, name: str, read_limit: int, write_limit: int, sleep: Callable[[float], None]
     ) -> None:
-        self._client, self._name, self._sleep = client, name, sleep
-        self.reads, self.writes = (SharedBucket(each, sleep, time.monotonic) for each in (read_limit, write_limit))
+        self._client = client
+        self._name = name
+        self._sleep = sleep
+        self.reads = SharedBucket(read_limit, sleep, time.monotonic)
+        self.writes = SharedBucket(write_limit, sleep, time.monotonic)
 
     def pages(self, segment: int, segments: int, after: Item | None, items_max: int) -> Iterator[dict[str, Any]]:
-        """Yield the pages of a consistent scan of one segment, beginning behind the key `after`."""
+        """Yield the pages of a consistent scan of one segment, starting past the key `after`."""
         request = {"TableName": self._name, "Segment": segment, "TotalSegments": segments}
         start = {"ExclusiveStartKey": after} if after else {}
         return paced_pages(self._client, request | start, self.reads, items_max)
@@ -60,7 +67,8 @@ class PacedTable:
 
     def write(self, change: GuardedChange, planner: ChangePlanner, hooks: WriteHooks = _NO_HOOKS) -> ItemOutcome:
         """Make the change. After a conflict, read the item and plan again."""
-        units, retried = 0.0, list[ApiError]()
+        units = 0.0
+        retried: list[ApiError] = []
         self.writes.take(change.units)
         try:
             for attempt in range(ATTEMPTS_MAX):
@@ -72,11 +80,13 @@ class PacedTable:
                     if error.kind not in _CONFLICTS and error.reason is not Reason.REPLY_TRIMMED:
                         raise
                 else:
-                    self.writes.settle(extra := max(0.0, reported_units(answer) - change.units))
+                    extra = max(0.0, reported_units(answer) - change.units)
+                    self.writes.settle(extra)
                     return ItemOutcome("changed", units + change.units + extra, change=change)
                 units += change.units  # a failed condition costs at most that
                 self._sleep(CONFLICT_BACKOFF.delay(attempt))
-                item, planned = self._get_for_write(change), None
+                item = self._get_for_write(change)
+                planned = None
                 try:
                     if item is None:
                         return ItemOutcome("deleted", units)
@@ -84,7 +94,7 @@ class PacedTable:
                         return ItemOutcome("changed", units, change=change)
                     if (planned := planner.plan(item)) is None:
                         return ItemOutcome("unchanged", units)
-                finally:
+                finally:  # `_get_for_write` took the old plan's units for the next attempt
                     self.writes.settle((planned.units if planned else 0.0) - change.units)
                 change = planned
             self.writes.settle(-change.units)
@@ -108,7 +118,8 @@ class PacedTable:
 
     def _get_for_write(self, change: GuardedChange) -> Item | None:
         """Read the item again, having taken the next write's units: a busy item would change during a later wait."""
-        self.reads.take(units := read_units(rough_size(change.old), True))
+        units = read_units(rough_size(change.old), consistent=True)
+        self.reads.take(units)
         self.writes.take(change.units)
         return self._get(change.request["Key"], units)
 

@@ -1,4 +1,4 @@
-"""One pass over a table: a thread scans each segment, and hands its writes to a shared pool of writers.
+"""Runs one pass of a backfill: a thread scans each segment, and hands its writes to a shared pool of writers.
 
 A scanner records its items in their order, each when it is finished, so a checkpoint never passes an unfinished one.
 Memory holds one page for each scanner and two changes for each writer.
@@ -39,13 +39,15 @@ class BackfillStop(threading.Event):
 
     def sleep(self, seconds: float) -> None:
         """Wait, and raise BackfillStoppedError as soon as the backfill is stopped."""
-        if self.wait(seconds) if seconds else self.is_set():
+        is_stopped = self.wait(seconds) if seconds else self.is_set()
+        if is_stopped:
             raise BackfillStoppedError
 
 
 class TablePass:
-    """Advances the checkpoint by each outcome, after passing it to `record`, which may raise. Both hold `lock`.
+    """A parallel scan that resumes from a checkpoint.
 
+    Each item's outcome is passed to `record`, which may raise, and then advances the checkpoint, both under `lock`.
     Setting `has_enough` ends the pass early. Unlike a stop, it leaves the client usable for another pass.
     """
 
@@ -57,20 +59,27 @@ class TablePass:
         stop: BackfillStop,
         record: Callable[[Item, ItemOutcome], None],
     ) -> None:
-        self._pages, self._schema, self._checkpoint, self._stop, self._record = pages, schema, checkpoint, stop, record
-        self.lock, self.has_enough = threading.Lock(), False
+        self._pages = pages
+        self._schema = schema
+        self._checkpoint = checkpoint
+        self._stop = stop
+        self._record = record
+        self.lock = threading.Lock()
+        self.has_enough = False
         self._errors: list[BaseException] = []
 
     def run(self, visit: Visit, writers: int, tick: Callable[[], None], page_items_max: int = PAGE_ITEMS_MAX) -> None:
-        """Scan the rest of each segment, unless stopped. Raises the first error of any thread."""
+        """Visit the remaining items unless stopped, and `tick` each second. Raises the first error of any thread."""
         writes: SimpleQueue[tuple[Write, Future[ItemOutcome]] | None] = SimpleQueue()
         room = threading.Semaphore(2 * writers)
 
         def submit(item: Item) -> ItemOutcome | Future[ItemOutcome]:
-            if isinstance(work := visit(item), ItemOutcome):
+            work = visit(item)
+            if isinstance(work, ItemOutcome):
                 return work
             room.acquire()
-            writes.put((work, future := Future[ItemOutcome]()))
+            future: Future[ItemOutcome] = Future()
+            writes.put((work, future))
             return future
 
         def write() -> None:
@@ -93,7 +102,8 @@ class TablePass:
             threading.Thread(target=scan, args=(at,), daemon=True) for at in range(len(self._checkpoint.segments))
         ]
         try:
-            for thread in (*scanners, *(threading.Thread(target=write, daemon=True) for _ in range(writers))):
+            writer_threads = [threading.Thread(target=write, daemon=True) for _ in range(writers)]
+            for thread in scanners + writer_threads:
                 thread.start()
             while not self._stop.is_set() and not _joined(scanners, TICK_INTERVAL_S):
                 tick()
@@ -113,19 +123,27 @@ class TablePass:
         self._stop.set()
 
     def _scan(self, segment: int, submit: Callable[[Item], ItemOutcome | Future[ItemOutcome]], items_max: int) -> None:
-        cursor, segments = self._checkpoint.segments[segment], len(self._checkpoint.segments)
-        for page in () if cursor.done else self._pages(segment, segments, cursor.after, items_max):
+        """Submit the remaining items of one segment, and record their outcomes in scan order."""
+        cursor = self._checkpoint.segments[segment]
+        if cursor.done:
+            return
+        segments = len(self._checkpoint.segments)
+        for page in self._pages(segment, segments, cursor.after, items_max):
             pending: deque[tuple[Item, ItemOutcome | Future[ItemOutcome]]] = deque()
             is_cut = False
             for item in page["Items"]:
-                if is_cut := self._stop.is_set() or self.has_enough:
+                if self._stop.is_set() or self.has_enough:
+                    is_cut = True
                     break
                 pending.append((key_of(self._schema, item), submit(item)))
-                while pending and (isinstance(first := pending[0][1], ItemOutcome) or first.done()):
+                while pending:
+                    _, oldest = pending[0]
+                    if not isinstance(oldest, ItemOutcome) and not oldest.done():
+                        break
                     self._finish(segment, *pending.popleft())
             while pending:
                 self._finish(segment, *pending.popleft())
-            self._stop.sleep(0)
+            self._stop.sleep(0)  # raises if the backfill is stopped
             if is_cut:
                 return
             with self.lock:
@@ -142,6 +160,7 @@ class TablePass:
 
 
 def _joined(threads: list[threading.Thread], seconds: float) -> bool:
+    """Wait up to `seconds` for the threads, and return whether all have ended."""
     deadline = time.monotonic() + seconds
     for thread in threads:
         if thread.is_alive():

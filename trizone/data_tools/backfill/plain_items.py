@@ -1,4 +1,8 @@
-"""Items with the Python values of boto3's resources, which note the attributes that are read. Pure."""
+"""Converts items between DynamoDB JSON ("typed") and the Python values of boto3's resources ("plain"). Pure.
+
+The user's backfill function gets a plain `TrackedItem`, which records the attributes that are read. The backfill makes
+its write conditional on those.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,8 @@ class Binary(bytes):
     @property  # type: ignore[misc]
     def __class__(self) -> type:
         """Makes `isinstance` true for boto3's class too, which is imported only if the function imports it."""
-        return _binary_and(getattr(sys.modules.get("boto3.dynamodb.types"), "Binary", object))
+        boto3_types = sys.modules.get("boto3.dynamodb.types")
+        return _binary_and(getattr(boto3_types, "Binary", object))
 
     def __reduce_ex__(self, protocol: object) -> Any:
         return Binary, (self.value,)
@@ -33,10 +38,13 @@ class Binary(bytes):
 
 @cache
 def _binary_and(other: type) -> type:
+    """Return a subclass of both `Binary` and `other`."""
     return type("Binary", (Binary, other), {})
 
 
 def _reading_one(method: Callable[..., Any]) -> Any:
+    """Wrap a dict method so that it records its first argument as read."""
+
     def read(self: TrackedItem, name: Any, *rest: Any) -> Any:
         self.reads.add(name)
         return method(self, name, *rest)
@@ -45,6 +53,8 @@ def _reading_one(method: Callable[..., Any]) -> Any:
 
 
 def _reading_all(method: Callable[..., Any]) -> Any:
+    """Wrap a dict method so that it records all attributes as read."""
+
     def read(self: TrackedItem, *rest: Any) -> Any:
         self.reads.update(dict.keys(self))
         return method(self, *rest)
@@ -53,7 +63,7 @@ def _reading_all(method: Callable[..., Any]) -> Any:
 
 
 class TrackedItem(dict[str, Any]):
-    """It adds to `reads` each name that is asked for, present or not. Its copies share that set.
+    """A dict that adds to `reads` each name that is asked for, present or not. Its copies share that set.
 
     Because it overrides `__iter__`, CPython's `dict(item)` and `{**item}` go through `keys` and `__getitem__`.
     """
@@ -79,11 +89,11 @@ class TrackedItem(dict[str, Any]):
     popitem = _reading_all(dict.popitem)
 
     def keys(self) -> Any:
-        """A view through which `in` notes an absent name too."""
+        """Return a view through which `in` records an absent name too."""
         return KeysView(self)
 
     def copy(self) -> TrackedItem:
-        """It reads nothing."""
+        """Return a shallow copy, without recording any attribute as read."""
         return TrackedItem(dict.items(self), self.reads)
 
     __copy__ = copy
@@ -106,12 +116,12 @@ class TrackedItem(dict[str, Any]):
 
 
 def plain_item(item: Item) -> TrackedItem:
-    """It shares nothing mutable with `item`."""
+    """Convert DynamoDB JSON to Python values. The result shares nothing mutable with `item`."""
     return TrackedItem((name, _plain(value)) for name, value in item.items())
 
 
 def typed_item(item: Mapping[Any, Any], path: str = "") -> Item:
-    """DynamoDB JSON, not validated yet. Raises TypeError."""
+    """Convert Python values to unvalidated DynamoDB JSON. Raises TypeError, in which `path` precedes the name."""
     typed = {}
     for name, value in _pairs(item):
         if not isinstance(name, str):
@@ -121,6 +131,7 @@ def typed_item(item: Mapping[Any, Any], path: str = "") -> Item:
 
 
 def _pairs(item: Mapping[Any, Any]) -> Iterator[tuple[Any, Any]]:
+    """Iterate over the names and values, without recording them as read."""
     return iter(dict.items(item) if isinstance(item, TrackedItem) else item.items())
 
 
@@ -146,7 +157,7 @@ _PLAIN: Final[dict[str, Callable[[Any], Any]]] = {
 def _typed(value: Any, name: str) -> AttributeValue:
     match value:
         case str():
-            return {"S": str.__str__(value)}  # also of an enumeration's member
+            return {"S": str.__str__(value)}  # str() would give an enum member's name
         case None:
             return {"NULL": True}
         case bool():

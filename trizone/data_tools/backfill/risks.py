@@ -1,4 +1,4 @@
-"""The warnings about what a backfill may cost the application: its values, and its writes in other regions. Pure."""
+"""Builds the warnings that a backfill may overwrite existing values, or concurrent writes in other regions. Pure."""
 
 from __future__ import annotations
 
@@ -45,18 +45,19 @@ class OverwriteTally:
         self._counts.update(topics)
 
     def warnings(self, items: int) -> list[str]:
-        """Return a warning for all that was counted among so many items."""
+        """Return a warning for each counted topic. `items` is the number of items that were checked."""
         return [
             f"{_opening(topic)} in {count:,} of {items:,} items checked, such as {self._examples[topic]}."
             for topic, count in sorted(self._counts.items())
         ]
 
     def new_warnings(self, change: GuardedChange) -> list[str]:
-        """Return a warning for each thing that the change does and no counted one did."""
+        """Return a warning for each of the change's topics that has not been counted yet."""
         topics = {topic: name for topic, name in self._topics(change) if topic not in self._examples}
         return [f"{_opening(each)} in {_example(change, each[0], name)}." for each, name in topics.items()]
 
     def _topics(self, change: GuardedChange) -> Iterator[tuple[_Topic, str]]:
+        """Yield the topic and the attribute's name for each value that the change overwrites."""
         for kind, name in change.overwrites():
             is_named = (kind, name) in self._examples or len(self._examples) < WARNINGS_MAX
             yield (kind, name if is_named else ""), name
@@ -69,7 +70,11 @@ def _opening(topic: _Topic) -> str:
 
 def _example(change: GuardedChange, kind: Overwrite, name: str) -> str:
     key = key_text(change.request["Key"])[:300]
-    return f"{key}, from {min(change.old[name])} to {min(change.new[name])}" if kind == "retyped" else key
+    if kind != "retyped":
+        return key
+    old_type = next(iter(change.old[name]))
+    new_type = next(iter(change.new[name]))
+    return f"{key}, from {old_type} to {new_type}"
 
 
 def eventual_regions(description: dict[str, Any]) -> set[str]:

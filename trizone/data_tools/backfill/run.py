@@ -1,4 +1,9 @@
-"""Runs a backfill: either a dry run, or a sample for the warnings, the pass that writes and the pass that counts."""
+"""Runs a backfill, which applies the user's *transform* (templates or a function) to every item of a live table.
+
+A run has three steps. A preview plans the changes of a sample, to warn of values that would be overwritten. The first
+pass writes the changes. The final pass counts the items that still need one. Both passes save a checkpoint, from which
+an interrupted run resumes. A dry run only plans a sample, and estimates the cost.
+"""
 
 from __future__ import annotations
 
@@ -46,6 +51,7 @@ from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, Progr
 READS: Final = ("DescribeTable", "DescribeGlobalTable", "Scan", "GetItem")
 HOPELESS_FAILURES: Final = 100
 HOPELESS_SHARE: Final = 0.9
+"""A run that has changed nothing stops once at least `HOPELESS_FAILURES` items, and this share of all, have failed."""
 SAMPLE_ITEMS: Final = 1_000
 SAMPLE_BYTES: Final = 8 << 20
 PREVIEW_S: Final = 3
@@ -54,7 +60,7 @@ EXAMPLES_MAX: Final = 5
 
 
 class BackfillOptions(NamedTuple):
-    """`table` is a name or an ARN. The units are limits for each second, and include the table's indexes."""
+    """The options of a backfill. `table` is a name or an ARN. The units are limits per second, and include indexes."""
 
     table: str
     read_units: int
@@ -74,7 +80,7 @@ class BackfillResult(NamedTuple):
 
 
 class DryRunResult(NamedTuple):
-    """`sample` has the counts of the items read, and `examples` the keys of the first changes and failures."""
+    """The outcome of a dry run. `sample` counts the items read, and `examples` has the first changes and failures."""
 
     sample: BackfillCheckpoint
     examples: list[tuple[Item, ItemOutcome]]
@@ -82,7 +88,9 @@ class DryRunResult(NamedTuple):
 
 
 class TableBackfill:
-    """The constructor describes the table; then call `dry_run` or `run`, once. All three raise CommandError.
+    """One backfill of a table.
+
+    The constructor describes the table; then call `dry_run` or `run`, once. All three raise CommandError.
 
     `client` must wait with `stop.sleep`, so that an error or Ctrl-C also ends the requests that are being retried.
     """
@@ -95,21 +103,27 @@ class TableBackfill:
         options: BackfillOptions,
         on_progress: ProgressCallback,
     ) -> None:
-        self._options, self._stop, self._on_progress = options, stop, on_progress
+        self._options = options
+        self._stop = stop
+        self._on_progress = on_progress
         self._templates = transform if isinstance(transform, TemplateTransform) else None
-        self._target = target = DescribedTable(client, options.table)
-        self._described, self._schema = target.description, target.schema
+        self._target = DescribedTable(client, options.table)
+        self._described = self._target.description
+        self._schema = self._target.schema
         self._planner = ChangePlanner(self._schema, transform, allow_removal=options.allow_removal)
         self._table = PacedTable(client, options.table, options.read_units, options.write_units, stop.sleep)
-        subject = target.subject(hashlib.sha256(json.dumps(transform.definition).encode()).hexdigest())
+        fingerprint = hashlib.sha256(json.dumps(transform.definition).encode()).hexdigest()
+        subject = self._target.subject(fingerprint)
         self._checkpoint = BackfillCheckpoint(subject, [SegmentCursor() for _ in range(options.segments)])
-        self._overwrites, self._overwrites_lock = OverwriteTally(), threading.Lock()
+        self._overwrites = OverwriteTally()
+        self._overwrites_lock = threading.Lock()
         self._lacking: list[str] = []
         self._check_capacity()
 
     def dry_run(self, sample_items: int | None = None) -> DryRunResult:
         """Plan the changes of a sample without writing. `sample_items` is 0 for all items, and None for a default."""
-        checkpoint, options = self._checkpoint, self._options
+        checkpoint = self._checkpoint
+        options = self._options
         size, examples = self._sample(checkpoint, sample_items, SAMPLE_BYTES, is_last_pass=True)
         self._check_inputs()
         self._list_lacking()
@@ -132,10 +146,12 @@ class TableBackfill:
         raises to decline; with `confirm`, a risk that appears only later stops the run. After CommandError or
         KeyboardInterrupt, the checkpoint is saved for the next run.
         """
-        path, undo = path or Path(f"{self._checkpoint.subject.table}.backfill.json"), None
+        path = path or Path(f"{self._checkpoint.subject.table}.backfill.json")
+        undo = None
         with closing(CheckpointFiles(path)) as files, ExitStack() as held:
             checkpoint = files.load(self._checkpoint, restart=restart, has_undo_file=bool(undo_path))
-            if is_resumed := checkpoint is not self._checkpoint:
+            is_resumed = checkpoint is not self._checkpoint
+            if is_resumed:
                 self._warn(f"Resuming from {path}: {checkpoint.summary()} so far.")
             self._checkpoint = checkpoint
             if undo_path:
@@ -146,8 +162,10 @@ class TableBackfill:
                 if is_resumed and not checkpoint.undo_bytes:
                     self._warn(f"The earlier run had no undo file, so {undo_path} will lack its changes.")
                 checkpoint.undo_bytes = undo.size
-            if not checkpoint.counting and self._preview(sample_items) and confirm:
-                confirm()
+            if not checkpoint.counting:
+                has_risks = self._preview(sample_items)
+                if has_risks and confirm:
+                    confirm()
             files.save(encode_checkpoint(checkpoint))
             files.drop_failures_after(checkpoint.failed_bytes)
             self._both_passes(files, undo, needs_consent=bool(confirm))
@@ -155,7 +173,8 @@ class TableBackfill:
             self._list_failures(files)
         self._check_inputs()
         self._list_lacking()
-        remaining, failed = checkpoint.count("remaining", "late"), checkpoint.count("failed", "late")
+        remaining = checkpoint.count("remaining", "late")
+        failed = checkpoint.count("failed", "late")
         return BackfillResult(checkpoint, remaining, failed, is_resumed)
 
     def _sample(
@@ -163,7 +182,8 @@ class TableBackfill:
     ) -> tuple[int, list[tuple[Item, ItemOutcome]]]:
         """Plan changes from the cursors of `sample` on. Return the bytes read, and the first changes and failures."""
         items_max = SAMPLE_ITEMS if items is None else items or sys.maxsize
-        size, examples = 0, list[tuple[Item, ItemOutcome]]()
+        size = 0
+        examples: list[tuple[Item, ItemOutcome]] = []
 
         def visit(item: Item) -> ItemOutcome:
             nonlocal size
@@ -208,14 +228,17 @@ class TableBackfill:
                 warnings.append(UNSEEN_VALUES.format(sample.scanned))
             if self._templates.strings & self._overwrites.retyped:
                 warnings.append("--set writes strings; use --set-json for a number or another type.")
-        warnings += self._target.warnings + (self._templates.warnings if self._templates else [])
+        warnings += self._target.warnings
+        if self._templates:
+            warnings += self._templates.warnings
         for each in warnings:
             self._warn(each)
         return bool(warnings)
 
     def _check_capacity(self) -> None:
         """Warn of each limit that leaves the application nothing of the provisioned units."""
-        provisioned, options = self._described.get("ProvisionedThroughput") or {}, self._options
+        provisioned = self._described.get("ProvisionedThroughput") or {}
+        options = self._options
         limits = [
             ("read", options.read_units, "the table", provisioned.get("ReadCapacityUnits")),
             ("write", options.write_units, "the table", provisioned.get("WriteCapacityUnits")),
@@ -229,11 +252,14 @@ class TableBackfill:
 
     def _check_inputs(self) -> None:
         """Complain if no item fits the templates. A misspelt name would otherwise look like a finished backfill."""
-        checkpoint, templates = self._checkpoint, self._templates
-        lacking, unchanged = checkpoint.count("lacking"), checkpoint.count("unchanged")
+        checkpoint = self._checkpoint
+        templates = self._templates
+        lacking = checkpoint.count("lacking")
+        unchanged = checkpoint.count("unchanged")
         if not templates or not lacking or checkpoint.count("changed", "failed", "deleted", "remaining", "late"):
             return
-        which, names = "without the new attributes" if unchanged else "read", map(repr, sorted(templates.inputs))
+        which = "without the new attributes" if unchanged else "read"
+        names = map(repr, sorted(templates.inputs))
         sentence = (
             f"None of the {lacking:,} items {which} has all the attributes of the templates: "
             f"{', '.join(names)}. Names are top-level, and the only format is {{name:08}}.{templates.advice}"
@@ -244,15 +270,18 @@ class TableBackfill:
             self._warn(sentence if checkpoint.is_done else f"{sentence} --sample 0 reads all items.")
 
     def _both_passes(self, files: CheckpointFiles, undo: UndoFile | None, *, needs_consent: bool) -> None:
+        """Run what remains of the first and the final pass, and save the checkpoint regularly and after an error."""
         checkpoint = self._checkpoint
-        failed, changed, scanned = checkpoint.count("failed"), checkpoint.count("changed"), checkpoint.scanned
+        failed_before = checkpoint.count("failed")
+        changed_before = checkpoint.count("changed")
+        scanned_before = checkpoint.scanned
 
         def record(key: Item, outcome: ItemOutcome) -> None:
             if outcome.verdict not in ("failed", "late"):
                 return
-            failures = checkpoint.count("failed") - failed
-            is_common = failures >= max(HOPELESS_FAILURES, HOPELESS_SHARE * (checkpoint.scanned - scanned))
-            if is_common and checkpoint.count("changed") == changed:
+            failures = checkpoint.count("failed") - failed_before
+            is_common = failures >= max(HOPELESS_FAILURES, HOPELESS_SHARE * (checkpoint.scanned - scanned_before))
+            if is_common and checkpoint.count("changed") == changed_before:
                 raise CommandError(f"{failures:,} items failed and none was changed; check the transform.", 1)
             checkpoint.failed_bytes += files.add_failure(key, outcome.error)
 
@@ -315,22 +344,26 @@ class TableBackfill:
         return ItemOutcome("changed", change.units, change=change) if change else ItemOutcome("unchanged")
 
     def _convert(self, hooks: WriteHooks, item: Item) -> ItemOutcome | Write:
+        """Visit an item in the first pass: return its write, or its outcome if there is nothing to write."""
         planned = self._plan(item)
         return partial(self._table.write, planned.change, self._planner, hooks) if planned.change else planned
 
     def _note_lacking(self, item: Item) -> None:
         """Keep a line for each of the first items that lack an input, and one more to show that there are others."""
-        if self._templates and len(self._lacking) <= EXAMPLES_MAX and (names := self._templates.lacking_inputs(item)):
+        if not self._templates or len(self._lacking) > EXAMPLES_MAX:
+            return
+        if names := self._templates.lacking_inputs(item):
             key = key_text(key_of(self._schema, item))[:300]
             self._lacking.append(f"No {', '.join(map(repr, sorted(names)))} for a template in the item {key}.")
 
     def _list_lacking(self) -> None:
         for line in self._lacking[:EXAMPLES_MAX]:
             self._warn(line)
-        if self._lacking[EXAMPLES_MAX:]:
+        if len(self._lacking) > EXAMPLES_MAX:
             self._warn("More items lack an attribute for a template.")
 
     def _check(self, item: Item) -> ItemOutcome:
+        """Visit an item in the final pass: find out whether it still needs the change."""
         self._note_lacking(item)
         try:
             return ItemOutcome("remaining" if self._planner.needs_change(item) else "checked")
@@ -349,7 +382,9 @@ class TableBackfill:
         total = self._described.get("ItemCount") or 0
         with scan.lock:
             scanned = checkpoint.scanned
-            text = f"{scanned:,} items: {phase or ('final pass' if checkpoint.counting else checkpoint.summary())}"
+            if not phase:
+                phase = "final pass" if checkpoint.counting else checkpoint.summary()
+            text = f"{scanned:,} items: {phase}"
         if (rate := self._table.writes.rate) < self._options.write_units:
             text += f"; slowed to {rate:,.0f} units/s"
         self._on_progress(ProgressEvent("status", text, scanned / total if total > scanned else None))

@@ -1,4 +1,7 @@
-"""The transform of `--set NAME=TEMPLATE`, with the templates of design files, and of `--set-json NAME=JSON`. Pure."""
+"""Computes a backfill's new attributes for `--set NAME=TEMPLATE` and `--set-json NAME=JSON`. Pure.
+
+A template such as {Status}#{Date} joins other attributes, its *inputs*. The syntax is that of design files.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,9 @@ _USE_SET_JSON: Final = " The text of --set looks like JSON; use --set-json for t
 
 
 class TemplateTransform:
-    """Gives an item all the attributes or none. `definition` identifies it. The constructor raises CommandError.
+    """The `Transform` that gives an item all the assigned attributes, or none if it lacks an input.
+
+    `definition` identifies it in a checkpoint. The constructor raises CommandError.
 
     `constants` are the assignments of --set-json. With `if_missing`, each attribute that an item lacks is set on its
     own. `advice` ends a message about the templates' inputs, and `warnings` are about the constants.
@@ -31,11 +36,12 @@ class TemplateTransform:
     def __init__(self, assignments: Sequence[str], constants: Sequence[str] = (), *, if_missing: bool = False) -> None:
         self.if_missing = if_missing
         self.definition: list[object] = [*sorted(assignments)]
-        if constants or if_missing:  # otherwise it must stay as it is in the checkpoints of releases
+        if constants or if_missing:  # without these, it must match the checkpoints of earlier releases
             self.definition.append([sorted(constants), if_missing])
         self._templates: dict[str, ValueTemplate] = {}
         self._constants: Item = {}
-        self.advice, self.warnings = "", list[str]()
+        self.advice = ""
+        self.warnings: list[str] = []
         for assignment in assignments:
             name, text = self._split("--set", assignment, "NAME=TEMPLATE", "Sort={Status}#{Date}")
             advice = _USE_SET_JSON if _JSON_OBJECT.search(text) else ""
@@ -47,13 +53,15 @@ class TemplateTransform:
         for assignment in constants:
             name, text = self._split("--set-json", assignment, "NAME=JSON", "Points=0")
             self._constants[name] = _constant(assignment, text)
-            if not _is_typed(value := parse_exact(text)) and _has_typed_member(value):
+            value = parse_exact(text)
+            if not _is_typed(value) and _has_typed_member(value):
                 self.warnings.append(
                     f"Warning: a value within {name!r} looks like DynamoDB JSON, but the value around it is plain, so "
                     'it is stored as a map; give all values a type, as in {"M": {"a": {"N": "1"}}}, or none.'
                 )
         self.inputs = {name for template in self._templates.values() for name in template.inputs}
         self.strings = {name for name, each in self._templates.items() if not each.is_copy}
+        """The attributes that become strings. A lone {name} keeps its input's type."""
         if both := self.inputs & {*self._templates, *self._constants}:
             raise CommandError(
                 f"--set both reads and writes {min(both)!r}, so an item that is seen twice would change twice; "
@@ -70,7 +78,9 @@ class TemplateTransform:
             if not self.if_missing or not (templates or self._constants.keys() - item.keys()):
                 raise LackingInputError
         for template in templates.values():
-            for part in () if template.is_copy else template.parts:
+            if template.is_copy:
+                continue
+            for part in template.parts:
                 if isinstance(part, Field):
                     _check_joinable(part, item[part.name])
         values = self._constants | {name: each.of(item) for name, each in templates.items()}
@@ -82,10 +92,12 @@ class TemplateTransform:
         return {name for template in needed for name in template.inputs if name not in item}
 
     def _split(self, option: str, assignment: str, form: str, example: str) -> tuple[str, str]:
+        """Split NAME=TEXT, and check the name. The other arguments are for error messages."""
         name, equals, text = assignment.partition("=")
         if name != name.strip():
             raise CommandError(f"{option} {assignment!r} has a space around its name; write {form}.")
-        if not (name and equals) or assignment.encode(errors="replace").decode() != assignment:
+        is_unicode = assignment.encode(errors="replace").decode() == assignment
+        if not (name and equals and is_unicode):
             raise CommandError(f"{option} {assignment!r} is not {form}, such as {example!r}.")
         if name in self._templates or name in self._constants:
             raise CommandError(f"{option} names {name!r} twice.")
@@ -109,7 +121,10 @@ def _is_typed(value: object) -> bool:
 
 
 def _has_typed_member(value: object) -> bool:
-    members = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    """Return whether any nested value looks like DynamoDB JSON."""
+    if not isinstance(value, dict | list):
+        return False
+    members = value.values() if isinstance(value, dict) else value
     return any(_is_typed(each) or _has_typed_member(each) for each in members)
 
 

@@ -1,4 +1,4 @@
-"""Restores the values of an undo file that the application has not changed since.
+"""Undoes a backfill: restores the old values in its undo file, unless the application has changed them since.
 
 It reads each item, and writes under a condition as a backfill does. A restored value is left alone by the next run, so
 an interrupted undo needs no checkpoint.
@@ -32,7 +32,10 @@ from trizone.toolkit.terminal.text import counted
 
 
 class UndoOptions(NamedTuple):
-    """`whole_items` restores an item entirely or not at all. `is_moved` accepts the same table at another endpoint."""
+    """The options of `trizone table undo-backfill`.
+
+    `whole_items` restores an item entirely or not at all. `is_moved` accepts the same table at another endpoint.
+    """
 
     path: Path
     whole_items: bool = False
@@ -42,7 +45,11 @@ class UndoOptions(NamedTuple):
 
 @dataclass
 class UndoCounts:
-    """`values`, `kept` and `left` count attributes, as `ItemRestoration` names them. The others count items."""
+    """The outcome of an undo.
+
+    Three fields count attributes: `values` were restored, `kept` ones have the application's newer value, and `left`
+    ones stay with those because of --whole-items. The other fields count items.
+    """
 
     values: int = 0
     items: int = 0
@@ -68,7 +75,7 @@ class UndoCounts:
 
 
 class BackfillUndo:
-    """The constructor describes the table; then call `run`, once. Both raise CommandError.
+    """One undo of a backfill. The constructor describes the table; then call `run`, once. Both raise CommandError.
 
     `client` must wait with `stop.sleep`, as for a `TableBackfill`.
     """
@@ -81,10 +88,15 @@ class BackfillUndo:
         options: UndoOptions,
         on_progress: ProgressCallback,
     ) -> None:
-        self._stop, self._writers, self._options, self._on_progress = stop, limits.writers, options, on_progress
+        self._stop = stop
+        self._writers = limits.writers
+        self._options = options
+        self._on_progress = on_progress
         self._target = DescribedTable(client, limits.table)
         self._table = PacedTable(client, limits.table, limits.read_units, limits.write_units, stop.sleep)
-        self._counts, self._kept_items = UndoCounts(), 0
+        self._counts = UndoCounts()
+        self._kept_items = 0
+        # The pass goes over the file's keys as one segment. Its checkpoint only counts, and is never saved.
         self._progress = BackfillCheckpoint(self._target.subject(""), [SegmentCursor()])
         self._pass = TablePass(self._pages, self._target.schema, self._progress, stop, lambda *_: None)
 
@@ -109,9 +121,11 @@ class BackfillUndo:
         return self._counts
 
     def _check_subject(self, saved: BackfillSubject) -> None:
+        """Raise CommandError unless the undo file was written for this table."""
         here = replace(self._progress.subject, transform=saved.transform)
         is_same_table = replace(here, endpoint=saved.endpoint) == saved
-        if (difference := saved.difference(here)) and not (is_same_table and self._options.is_moved):
+        difference = saved.difference(here)
+        if difference and not (is_same_table and self._options.is_moved):
             advice = f" If {here.endpoint} is its new address, pass --moved." if is_same_table else ""
             raise CommandError(f"The undo file {self._options.path} is for {difference}.{advice}")
 
@@ -130,6 +144,7 @@ class BackfillUndo:
             self._warn(each)
 
     def _pages(self, _segment: int, _segments: int, _after: Item | None, items_max: int) -> Iterator[dict[str, Any]]:
+        """Yield the file's keys in the form of Scan pages."""
         keys = self._index.keys()
         while page := list(islice(keys, items_max)):
             yield {"Items": page}
@@ -139,6 +154,7 @@ class BackfillUndo:
         return partial(self._restore, key, restoration) if restoration else ItemOutcome("unchanged")
 
     def _restore(self, key: Item, restoration: ItemRestoration) -> ItemOutcome:
+        """Read one item, write its old values, and count the outcome."""
         planner = ChangePlanner(self._target.schema, restoration, allow_removal=True)
         try:
             if (item := self._table.read(key)) is None:
@@ -164,20 +180,24 @@ class BackfillUndo:
             if counts.failed <= EXAMPLES_MAX:
                 self._warn(failure_line(key, outcome.error))
         elif outcome.change or restoration.kept:
-            counts.values += len(outcome.change.names) if outcome.change else 0
-            counts.items += bool(outcome.change)
-            counts.partial += bool(outcome.change and restoration.kept)
+            if outcome.change:
+                counts.values += len(outcome.change.names)
+                counts.items += 1
+                if restoration.kept:
+                    counts.partial += 1
             counts.kept += len(restoration.kept)
             counts.left += len(restoration.left)
-            self._kept_items += bool(restoration.kept)
-            if restoration.kept and self._kept_items <= EXAMPLES_MAX:
-                self._warn(f"Kept: {key_text(key)[:300]}: {', '.join(restoration.kept)[:300]} changed since.")
+            if restoration.kept:
+                self._kept_items += 1
+                if self._kept_items <= EXAMPLES_MAX:
+                    self._warn(f"Kept: {key_text(key)[:300]}: {', '.join(restoration.kept)[:300]} changed since.")
         else:
             counts.unchanged += 1
 
     def _report_status(self) -> None:
         with self._pass.lock:
-            done, text = self._progress.scanned, self._counts.summary()
+            done = self._progress.scanned
+            text = self._counts.summary()
         self._on_progress(ProgressEvent("status", f"{done:,} items: {text}", done / max(1, self._index.items)))
 
     def _warn(self, text: str) -> None:

@@ -1,4 +1,8 @@
-"""An undo file on disk: a backfill appends to it ahead of each write, and an undo reads it by item."""
+"""Writes and reads an undo file, which holds the old values of the items that a backfill has changed.
+
+A backfill appends a durable record before each write, and an undo reads the records by item. `undo_records` has the
+format. A *cut* line is the incomplete last one that a crash or a full disk leaves.
+"""
 
 from __future__ import annotations
 
@@ -36,16 +40,20 @@ _MODE: Final = 0o600
 
 
 class UndoFile:
-    """One command at a time holds it, until `close`. All methods raise CommandError.
+    """An open undo file, locked against other commands until `close`. All methods raise CommandError.
 
     `header` is None if the file is empty. `size` counts the bytes that are known to be valid and durable.
     """
 
     def __init__(self, path: Path, *, is_writable: bool) -> None:
-        self.path, self.size, self.has_cut_line = path, 0, False
+        self.path = path
+        self.size = 0
+        self.has_cut_line = False
         self._verb = "written" if is_writable else "read"
-        self._append_lock, self._sync_lock = threading.Lock(), threading.Lock()
-        self._appended, self._failure = 0, ""
+        self._append_lock = threading.Lock()
+        self._sync_lock = threading.Lock()
+        self._appended = 0  # like `size`, but including the bytes that are not synced yet
+        self._failure = ""
         flags = os.O_RDWR | os.O_CREAT | os.O_APPEND if is_writable else os.O_RDONLY
         with self._reporting():
             if path.exists() and not stat.S_ISREG(path.stat().st_mode):
@@ -63,7 +71,8 @@ class UndoFile:
     def records(self) -> Iterator[tuple[UndoRecord, int, int]]:
         """Verify and yield each record with its offset and length, once. A cut last line was never acted on."""
         with self._reporting():
-            for number, line in enumerate(iter(partial(self._file.readline, LINE_BYTES_MAX), b""), 2):
+            lines = iter(partial(self._file.readline, LINE_BYTES_MAX), b"")
+            for number, line in enumerate(lines, start=2):  # line 1 is the header
                 try:
                     record = decode_line(line, UndoRecord) if line.strip() else None
                 except ValueError as error:
@@ -86,8 +95,9 @@ class UndoFile:
 
     def prepare(self, subject: BackfillSubject, size_min: int, *, is_function: bool) -> None:
         """Make the file ready for `add`. It may hold earlier changes of this subject, and needs `size_min` bytes."""
-        has_records = sum(1 for _ in self.records()) > 0
-        if has_records and self.header and (difference := self.header.subject.difference(subject)):
+        has_records = sum(1 for _ in self.records()) > 0  # reads to the end, which sets `size`
+        difference = self.header.subject.difference(subject) if self.header else ""
+        if has_records and difference:
             raise CommandError(f"The undo file {self.path} is for {difference}; name another file with --undo-file.")
         if self.size < size_min:
             raise CommandError(
@@ -97,7 +107,9 @@ class UndoFile:
         descriptor = self._file.fileno()
         with self._reporting():
             os.fchmod(descriptor, _MODE)
-            self.size = self._appended = self.size if has_records else 0
+            if not has_records:
+                self.size = 0
+            self._appended = self.size
             os.ftruncate(descriptor, self.size)
             if not has_records:
                 self._append(encode_line(UndoHeader(subject, is_function)))
@@ -135,8 +147,10 @@ class UndoFile:
         with self._append_lock, self._failing_for_good():
             rest = data
             while rest:
-                rest = rest[os.write(self._file.fileno(), rest) :]
-            self._appended = end = self._appended + len(data)
+                written = os.write(self._file.fileno(), rest)
+                rest = rest[written:]
+            self._appended += len(data)
+            end = self._appended
         with self._sync_lock:
             if self.size < end:
                 with self._failing_for_good():
@@ -146,7 +160,7 @@ class UndoFile:
 
     @contextmanager
     def _failing_for_good(self) -> Iterator[None]:
-        """Refuse all after a failure: a line would follow a cut one, and a second sync could hide a lost write."""
+        """Make a failure permanent: a line would follow a cut one, and a second sync could hide a lost write."""
         if self._failure:
             raise CommandError(self._failure)
         try:
@@ -168,7 +182,8 @@ class UndoIndex:
     """
 
     def __init__(self, file: UndoFile) -> None:
-        self._file, self.has_joint_changes = file, False
+        self._file = file
+        self.has_joint_changes = False
         self._database = sqlite3.connect("", check_same_thread=False)
         try:
             with self._reporting():

@@ -1,4 +1,4 @@
-"""The format of an undo file, and the values that its records restore. Pure.
+"""The format of a backfill's undo file, and the values that its records restore. Pure.
 
 Each line is JSON: {"undo_format": 1, "checksum": …, "record": …}. The checksum is the CRC-32 of the record as compact
 JSON with sorted keys. The first record is an `UndoHeader`, and the others are `UndoRecord`s in the order of the writes.
@@ -46,7 +46,8 @@ _Record = TypeVar("_Record", UndoHeader, UndoRecord)
 
 def record_of(change: GuardedChange) -> UndoRecord:
     """Return the record that undoes the change."""
-    old, new = ({name: item[name] for name in change.names if name in item} for item in (change.old, change.new))
+    old = {name: change.old[name] for name in change.names if name in change.old}
+    new = {name: change.new[name] for name in change.names if name in change.new}
     return UndoRecord(change.request["Key"], old, new)
 
 
@@ -73,7 +74,10 @@ def decode_line(line: bytes, kind: type[_Record]) -> _Record:
 
 def is_cut_line(line: bytes) -> bool:
     """Return whether an invalid line is what an interrupted write leaves. A power cut may leave zeros."""
-    if b"\n" in line or b"\r" in line or not _START.startswith(line.rstrip(b"\0")[: len(_START)]):
+    if b"\n" in line or b"\r" in line:
+        return False
+    beginning = line.rstrip(b"\0")[: len(_START)]
+    if not _START.startswith(beginning):
         return False
     for whole in (line, line[:-1]):  # a line that is complete, but for its line end, is damaged
         with suppress(ValueError, RecursionError, msgspec.MsgspecError):
@@ -85,14 +89,18 @@ def is_cut_line(line: bytes) -> bool:
 class ItemRestoration:
     """The `Transform` that undoes the records of one item, given in their order. None stands for an absent attribute.
 
-    It restores each attribute that still has the backfill's value, or with `whole_item` none unless all do. Of the
-    item that it saw last, `kept` are the attributes with the application's value, and `left` those that stay with them.
+    It restores each attribute that still has the backfill's value, or with `whole_item` none unless all do. Each
+    call sets `kept` to the attributes that the application has changed since, and `left` to the others that are not
+    restored because of `whole_item`. It is false if all records were withdrawn.
     """
 
     def __init__(self, records: Iterable[UndoRecord], *, whole_item: bool) -> None:
         applied: list[UndoRecord] = []
         for record in records:
-            applied = applied[:-1] if record.withdrawn else [*applied, record]
+            if not record.withdrawn:
+                applied.append(record)
+            elif applied:
+                applied.pop()
         self._original: dict[str, AttributeValue | None] = {}
         self._written: dict[str, AttributeValue | None] = {}
         for record in applied:
@@ -114,5 +122,8 @@ class ItemRestoration:
         self.kept = [name for name in differing if item.get(name) != self._written[name]]
         restorable = [name for name in differing if name not in self.kept]
         self.left = restorable if self._whole_item and self.kept else []
-        values = {**item, **{name: self._original[name] for name in restorable if not self.left}}
+        values: dict[str, AttributeValue | None] = {**item}
+        if not self.left:
+            for name in restorable:
+                values[name] = self._original[name]
         return ProposedItem({name: value for name, value in values.items() if value is not None}, self._written.keys())
