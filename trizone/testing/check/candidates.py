@@ -1,4 +1,8 @@
-"""Derives from an undisturbed run which behaviours could strike at which sites, and the trials for them. Pure."""
+"""Proposes the trials of a check, from a test's run without faults. Pure.
+
+A trial reruns the test with one fault at one call site. Each request allows certain faults: a batch can be left partly
+unprocessed, a page can end early, and so on. `search.py` chooses among the proposals.
+"""
 
 from __future__ import annotations
 
@@ -28,86 +32,101 @@ class Candidate(NamedTuple):
     """The function that the test has called, and the request's expression."""
 
 
+class _FaultOffer(NamedTuple):
+    """A `fault` that could be injected into a request, with its `score`. Without a fault, `reason` says why."""
+
+    kind: Kind
+    fault: str = ""
+    score: int = 0
+    reason: str = ""
+
+
 def candidates(test: str, run: RecordedRun, deciding: set[tuple[CallSite, str]]) -> Iterator[Candidate]:
-    """Yield what each request of the application offers, in the order of the requests.
+    """Yield the candidates for each request of the application, in the order of the requests.
 
     `deciding` gathers, over all tests, the reads after which a function has written, each with that function.
     """
-    seen, writes, numbers = Counter[CallSite](), 0, dict[int, int]()
+    requests_by_site = Counter[CallSite]()
+    write_numbers: dict[int, int] = {}  # by position in the run: a write's number among the application's writes
     for position, each in enumerate(run.exchanges):
         if (site := each.site) is None:
             continue
-        occurrence, seen[site] = seen[site], seen[site] + 1
+        occurrence = requests_by_site[site]
+        requests_by_site[site] += 1
         if each.writes:
-            numbers[position], writes = writes, writes + 1
+            write_numbers[position] = len(write_numbers)
         if occurrence >= OCCURRENCES_MAX:
             continue
         rest = rest_of_call(run.exchanges, position) if not each.writes else []
         if any(later.writes for later in rest):
             deciding.add((site, each.origin.entry))
         offers = [*_offers(each, rest)]
-        hidden = _hidden_write(run.exchanges, position) if each.lag and not (each.start or each.error) else None
+        is_deciding = (site, each.origin.entry) in deciding
+        may_be_stale = each.lag and not (each.start or each.error)
+        hidden = _hidden_write(run.exchanges, position) if may_be_stale else None
         if hidden is not None:
-            is_deciding = (site, each.origin.entry) in deciding
             if is_deciding or run.exchanges[hidden].origin.call == each.origin.call:
                 # A later read misses an update, where the first would only miss the item's creation.
-                offers.append(("stale-read", each.lag, 2 * is_deciding + min(occurrence, 1), ""))
-        elif each.lag and (site, each.origin.entry) in deciding:
-            offers.append(("stale-read", "", 0, "no test reads here just after the application's own write"))
+                offers.append(_FaultOffer("stale-read", each.lag, score=2 * is_deciding + min(occurrence, 1)))
+        elif each.lag and is_deciding:
+            offers.append(_FaultOffer("stale-read", reason="no test reads here just after the application's own write"))
         for kind, fault, score, reason in offers:
             if fault and run.outcome == "passed":
-                write = numbers[hidden] if kind == "stale-read" and hidden is not None else 0
-                yield Candidate(
-                    kind,
-                    site,
-                    Trial(test, kind, site, fault, occurrence, write),
-                    score,
-                    usage=f"{each.origin.entry} {each.expression}",
-                )
+                write = write_numbers[hidden] if kind == "stale-read" and hidden is not None else 0
+                trial = Trial(test, kind, site, fault, occurrence, hidden_write=write)
+                yield Candidate(kind, site, trial, score, usage=f"{each.origin.entry} {each.expression}")
             else:
                 yield Candidate(kind, site, reason=reason or "no passing test reaches it")
 
 
-def _offers(each: Exchange, rest: list[Exchange]) -> Iterator[tuple[Kind, str, int, str]]:
-    """Yield a kind with its fault and score, or with the reason why there is no fault."""
+def _offers(each: Exchange, rest: list[Exchange]) -> Iterator[_FaultOffer]:
+    """Yield the faults for a request, except stale reads. `rest` has the later requests of the same call."""
     if each.error:
         if each.writes and not each.is_idempotent:
-            yield "lost-reply", "", 0, "the write succeeds in no test"
+            yield _FaultOffer("lost-reply", reason="the write succeeds in no test")
         return
     if each.group == "batch":
         size = len(each.keys)
-        yield "unprocessed", "unprocessed" if size > 1 else "", min(size, 4), "no test sends a batch of two or more"
+        fault = "unprocessed" if size > 1 else ""
+        yield _FaultOffer("unprocessed", fault, score=min(size, 4), reason="no test sends a batch of two or more")
     if each.group == "page" and not each.start:
         yield from _page_offers(each, rest)
     if each.writes and not each.is_idempotent:
-        yield "lost-reply", "lost-reply", 0, ""
+        yield _FaultOffer("lost-reply", fault="lost-reply")
     if each.writes and each.group == "transaction":
-        yield "conflict", "conflict", 0, ""
+        yield _FaultOffer("conflict", fault="conflict")
     if each.writes and each.origin.trigger:
-        yield "duplicate-batch", "duplicate-batch", 0, ""
+        yield _FaultOffer("duplicate-batch", fault="duplicate-batch")
 
 
-def _page_offers(each: Exchange, rest: list[Exchange]) -> Iterator[tuple[Kind, str, int, str]]:
+def _page_offers(each: Exchange, rest: list[Exchange]) -> Iterator[_FaultOffer]:
+    """Yield the faults that could end the first page of a Query, Scan or SELECT early."""
     is_followed = bool(each.next) and any(later.start == each.next for later in rest)
     if 0 < each.limit < LARGE_LIMIT and not (each.is_filtered or is_followed):
         return
+    score = min(each.rows, 3)
     may_have_more = each.rows > 1 or each.limit or each.operation == "Scan"
     if each.is_filtered and each.rows and may_have_more and each.operation != "ExecuteStatement":
-        yield "short-page", "empty-page", min(each.rows, 3), ""
-    yield "short-page", "short-page" if each.rows > 1 else "", min(each.rows, 3), "no test reads two or more items"
+        yield _FaultOffer("short-page", "empty-page", score)
+    fault = "short-page" if each.rows > 1 else ""
+    yield _FaultOffer("short-page", fault, score, reason="no test reads two or more items")
 
 
 def _hidden_write(exchanges: list[Exchange], position: int) -> int | None:
     """Return the position of the last write that this read could miss, if the application has made it.
 
-    A lag hides all later writes too, and no read of an index can be spared, so neither may be the test's in between.
+    The search goes backwards. It stops at the test's own write of these items, because a lag hides all later writes
+    too. For an index it also stops at another read of an index, which could not be exempted from the lag.
     A read of several items misses all writes of that call, since the last may be one that it does not return.
     """
-    read, found = exchanges[position], None
+    read = exchanges[position]
+    found: int | None = None
     for earlier in reversed(range(max(0, position - LOOK_BACK), position)):
         each = exchanges[earlier]
-        if found is not None and not (read.group and "" != each.origin.call == exchanges[found].origin.call):
-            break
+        if found is not None:
+            is_same_call = each.origin.call != "" and each.origin.call == exchanges[found].origin.call
+            if not (read.group and is_same_call):
+                break
         if each.writes and not each.error and any(key.startswith(tuple(read.keys)) for key in each.keys):
             if each.site is None:
                 break

@@ -1,4 +1,9 @@
-"""A trial's run beside two undisturbed ones, and the questions that the rules in `verdicts.py` ask of them. Pure."""
+"""Compares a trial with two control runs, to answer the questions of the rules in `verdicts.py`. Pure.
+
+A trial reruns a test with one injected fault. The controls are undisturbed runs of that test, one before the trial and
+one after it. "The call" is the test's call into the application during which the fault occurred. A function's result
+is recorded as texts by path, such as {"result.count": "3"}, without its empty and false parts.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +22,15 @@ _STATUS = re.compile("status|code", re.IGNORECASE)
 
 
 class Case:
-    """`hit` is the first exchange that the trial's fault has changed. There must be one."""
+    """A trial's `run` with its two `controls`.
+
+    `hits` are the exchanges that the fault has changed, and `hit` is the first of them. There must be one.
+    """
 
     def __init__(self, trial: Trial, run: RecordedRun, before: RecordedRun, after: RecordedRun) -> None:
-        self.trial, self.run, self.controls = trial, run, (before, after)
+        self.trial = trial
+        self.run = run
+        self.controls = (before, after)
         self.hits = [each for each in run.exchanges if each.fault]
         self.hit = self.hits[0]
         self.has_failed = run.outcome not in ("passed", "skipped")
@@ -32,25 +42,34 @@ class Case:
 
     @cached_property
     def mask(self) -> Mask:
-        """Hides what varies in any item that the test and the application write."""
-        return Mask(*((item for each in run.exchanges for item in each.after.values()) for run in self.controls))
+        """The mask that hides what varies in any item that the test and the application write."""
+        before, after = self.controls
+        items_before = (item for exchange in before.exchanges for item in exchange.after.values())
+        items_after = (item for exchange in after.exchanges for item in exchange.after.values())
+        return Mask(items_before, items_after)
 
     @cached_property
     def twins(self) -> list[tuple[RecordedRun, Exchange]]:
         """The request that corresponds to `hit` in each undisturbed run. Empty unless both have one."""
-        found = [(run, at_site(run, self.trial.site)[self.trial.occurrence :]) for run in self.controls]
-        return [(run, each[0]) for run, each in found] if all(each for _, each in found) else []
+        twins = []
+        for run in self.controls:
+            exchanges = at_site(run, self.trial.site)
+            if self.trial.occurrence >= len(exchanges):
+                return []
+            twins.append((run, exchanges[self.trial.occurrence]))
+        return twins
 
     def later(self, exchange: Exchange) -> list[Exchange]:
         """Return all exchanges after this one."""
         return self.run.exchanges[position_of(self.run, exchange) + 1 :]
 
     def endings(self, depth: int = 0) -> list[Ending]:
-        """Return how a function on the way to `hit` has ended in all three runs. Empty unless all are known.
+        """Return how a function on the stack of `hit` has ended: in the trial, and then in each control.
 
-        At depth 0 it is the one that the test has called.
+        The list is empty unless all three are known. At depth 0 the function is the one that the test has called.
         """
-        stacks = [run.endings.get(each.origin.request, [])[depth:] for run, each in ((self.run, self.hit), *self.twins)]
+        requests = [(self.run, self.hit), *self.twins]
+        stacks = [run.endings.get(exchange.origin.request, [])[depth:] for run, exchange in requests]
         known = [stack[0] for stack in stacks if stack and stack[0] is not None]
         return known if len(known) == 3 else []
 
@@ -58,7 +77,8 @@ class Case:
     def has_raised(self) -> bool:
         """Whether the call into the application has ended with an error that it raised on purpose."""
         if endings := self.endings():
-            return endings[0].has_raised and not endings[1].has_raised and self.run.outcome != "crash"
+            disturbed, before, _ = endings
+            return disturbed.has_raised and not before.has_raised and self.run.outcome != "crash"
         return self.run.outcome == "error"
 
     @cached_property
@@ -66,18 +86,19 @@ class Case:
         """Whether the call into the application is known to have ended differently."""
         if not (endings := self.endings()):
             return False
-        return endings[0].has_raised != endings[1].has_raised or differs(*([each.result] for each in endings))
+        disturbed, before, after = endings
+        return disturbed.has_raised != before.has_raised or differs([disturbed.result], [before.result], [after.result])
 
     def has_only_other_numbers(self) -> bool:
         """Return whether the call's result differs just in numbers that are not a status, such as a balance."""
-        if (
-            not (endings := self.endings())
-            or endings[0].has_raised
-            or endings[0].result.keys() != endings[1].result.keys()
-        ):
+        endings = self.endings()
+        if not endings or endings[0].has_raised:
             return False
         disturbed, before, after = (each.result for each in endings)
-        changed = [path for path, text in disturbed.items() if text != before[path] == after.get(path)]
+        if disturbed.keys() != before.keys():
+            return False
+        stable = [path for path in disturbed if before[path] == after.get(path)]
+        changed = [path for path in stable if disturbed[path] != before[path]]
         return all(_NUMBERS.fullmatch(disturbed[path]) and not _STATUS.search(path) for path in changed)
 
     def new_paths(self, depth: int = 0) -> set[str]:
@@ -92,7 +113,8 @@ class Case:
         if not (endings := self.endings()):
             return False
         disturbed, before, after = (each.result for each in endings)
-        return any(before[path] == after.get(path) == "True" for path in before.keys() - disturbed if "*" not in path)
+        lost_paths = [path for path in before.keys() - disturbed if "*" not in path]  # "*" stands for a list's members
+        return any(before[path] == after.get(path) == "True" for path in lost_paths)
 
     def verdict(self, title: str, dynamodb: str, code: str, *, may_confirm: bool = True) -> SiteVerdict:
         """Return a verdict, which is confirmed if something has changed and the rule allows that."""

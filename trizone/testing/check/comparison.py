@@ -1,4 +1,4 @@
-"""Compares a trial with undisturbed runs before and after it. Pure.
+"""Compares the data of a trial, a test's rerun with a fault, with that of undisturbed runs before and after it. Pure.
 
 Ids and times differ between any two runs. So a value counts only if both undisturbed runs agree on it; since the trial
 lies between them, that holds for slow clocks too. Items are compared without their keys, which may be random.
@@ -13,10 +13,11 @@ from typing import TypeAlias
 from trizone.testing.check.model import Exchange, RecordedRun, Values
 
 Bag: TypeAlias = Counter[frozenset[tuple[str, str]]]
+"""A multiset of items, each as its pairs of path and value."""
 
 
 class Mask:
-    """Hides the paths on whose values two lists of undisturbed items, or results, disagree."""
+    """A filter that hides the paths on whose values two lists of undisturbed items, or results, disagree."""
 
     def __init__(self, before: Iterable[Values], after: Iterable[Values]) -> None:
         first, second = _by_path(before), _by_path(after)
@@ -37,7 +38,8 @@ class Mask:
 def differs(disturbed: list[Values], before: list[Values], after: list[Values]) -> bool:
     """Return whether the undisturbed lists agree with each other, and not with the disturbed one."""
     mask = Mask(before, after)
-    return mask.bag(before) == mask.bag(after) != mask.bag(disturbed)
+    expected = mask.bag(before)
+    return mask.bag(after) == expected and mask.bag(disturbed) != expected
 
 
 def stored(run: RecordedRun, keys: set[str] | None = None) -> list[Values]:
@@ -52,6 +54,7 @@ def written(exchanges: Iterable[Exchange]) -> list[Values]:
 
 
 def _by_path(items: Iterable[Values]) -> dict[str, Counter[str]]:
+    """Count how often each value occurs at each path."""
     values = defaultdict[str, Counter[str]](Counter)
     for item in items:
         for path, text in item.items():

@@ -1,4 +1,8 @@
-"""What a check records of a test, and what it concludes. Pure."""
+"""Defines what a check records of a test, and what it concludes. Pure.
+
+A check finds an application's DynamoDB bugs. It records each test as a `RecordedRun` of `Exchange`s. It then runs
+`Trial`s, each of which injects a fault at one `CallSite`. A trial that exposes a bug gives a `SiteFinding`.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Literal, NamedTuple, TypeAlias, get_args
 
 Kind: TypeAlias = Literal["unprocessed", "short-page", "lost-reply", "stale-read", "conflict", "duplicate-batch"]
+"""A behaviour that DynamoDB shows in production but seldom in tests, and that applications often mishandle."""
 KINDS: Final[tuple[Kind, ...]] = get_args(Kind)
 REMAINDERS: Final = ("UnprocessedItems", "UnprocessedKeys", "LastEvaluatedKey", "NextToken")
 """The members by which a reply says that work remains."""
@@ -32,7 +37,7 @@ class Origin:
     trigger: Literal["", "mapping", "direct"] = ""
     """Whether a stream's handler makes the request, and whether a mapping or the test has called that."""
     port: int = 0
-    """Of the test's own `Cluster`, if the request is for one."""
+    """The port of the test's own `Cluster`, if the request is for one."""
 
 
 @dataclass(frozen=True, order=True)
@@ -52,7 +57,7 @@ class CallSite:
 
 @dataclass
 class Exchange:
-    """A request on items, and what came of it. `site` is None for the test's own requests."""
+    """A request that reads or writes items, with its reply. `site` is None for the test's own requests."""
 
     site: CallSite | None
     origin: Origin
@@ -60,9 +65,9 @@ class Exchange:
     table: str
     expression: str
     digest: str
-    """Equal for requests that differ at most in their token."""
+    """A hash of the request's body without its ClientRequestToken."""
     keys: list[str]
-    """One for each item. A range of items has the prefix that all their keys share."""
+    """The key of each item, as a text. A range of items is given by the prefix that all their keys share."""
     group: Literal["", "batch", "transaction", "page"] = ""
     writes: bool = False
     is_idempotent: bool = False
@@ -79,7 +84,9 @@ class Exchange:
     error: str = ""
     is_condition_failed: bool = False
     rows: int = 0
+    """How many items a page has read, before any filter."""
     next: str = ""
+    """The digest of the key from which the next page would continue, or "" after the last page."""
     left: list[str] = field(default_factory=list)
     """The keys that a batch has not processed."""
     old_item: str = ""
@@ -101,7 +108,8 @@ class RecordedRun:
 
     exchanges: list[Exchange]
     outcome: Literal["passed", "assertion", "crash", "error", "failed", "stopped", "skipped"]
-    """A "crash" is a slip such as KeyError, and an "error" any other exception. "failed" does not say which."""
+    """A "crash" is an unintended exception such as KeyError, and an "error" any other exception.
+    "failed" does not say which."""
     failure: str = ""
     """One line on why the test has not passed."""
     output: str = ""
@@ -114,7 +122,7 @@ class RecordedRun:
 
 @dataclass(frozen=True)
 class Trial:
-    """A rerun of `test` in which `fault` strikes a site's request with the number `occurrence`, counted from 0."""
+    """A rerun of `test` that injects `fault` into a site's request with the number `occurrence`, counted from 0."""
 
     test: str
     kind: Kind
@@ -133,8 +141,11 @@ class SiteVerdict(NamedTuple):
     is_confirmed: bool
     title: str
     dynamodb: str
+    """Completes the sentence "DynamoDB ..."."""
     code: str
+    """Completes "The code ..."."""
     effect: str
+    """Completes "The test ..."."""
 
 
 class SiteFinding(NamedTuple):
@@ -162,10 +173,12 @@ def rest_of_call(exchanges: list[Exchange], position: int) -> list[Exchange]:
 
     If calls are unknown, these are the writes that follow without a read between them.
     """
-    call, rest = exchanges[position].origin.call, []
+    call = exchanges[position].origin.call
+    rest = []
     for later in range(position + 1, len(exchanges)):
         each = exchanges[later]
-        if not (each.origin.call == call if call else each.writes):
+        is_in_call = each.origin.call == call if call else each.writes
+        if not is_in_call:
             if call and each.site is not None:
                 continue  # another thread or task
             break

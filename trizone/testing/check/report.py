@@ -1,4 +1,8 @@
-"""Writes the result of a check as text in the style of a compiler, and as JSON. Pure."""
+"""Writes the result of a check as text in the style of a compiler, and as JSON. Pure.
+
+A check reruns an application's tests with injected faults. A target is one behaviour of DynamoDB at one call site, and
+it is exercised once a rerun has injected its fault. A finding is either confirmed by its effect, or only possible.
+"""
 
 from __future__ import annotations
 
@@ -51,19 +55,19 @@ ADVICE: Final[Mapping[Kind, tuple[str, str]]] = {
 
 
 class CheckReport(NamedTuple):
-    """The `targets` that were checked, and the `accepted` ones, which were not."""
+    """A check's result: the `targets` that were checked, and those that were skipped as `accepted` by the user."""
 
     targets: Sequence[SiteTarget]
     accepted: Sequence[SiteTarget]
     other_sites: Sequence[CallSite]
-    """Those whose requests in these tests can meet no behaviour."""
+    """The sites to whose requests, in these tests, none of the behaviours applies."""
     reruns: int
     command: Callable[[Trial], str]
     """Gives the command that repeats a trial."""
 
     @property
     def findings(self) -> list[SiteFinding]:
-        """The possible findings and then the confirmed ones, which so stay on the screen, each by their site."""
+        """The findings in the order of their sites. Confirmed ones come last, so that they stay on the screen."""
         found = [each.finding for each in self.targets if each.finding]
         return sorted(found, key=lambda each: (each.verdict.is_confirmed, each.trial.site, each.trial.kind))
 
@@ -89,20 +93,24 @@ def text_lines(report: CheckReport, source_line: Callable[[CallSite], str], *, i
     for target in report.not_exercised:
         by_reason[target.kind, target.reason or "the check was interrupted"].append(str(target.site))
     groups = [(f"{reason} [{kind}]", sites) for (kind, reason), sites in sorted(by_reason.items())]
-    groups += [(NOTHING_APPLIES, list(map(str, report.other_sites)))] if report.other_sites else []
+    if report.other_sites:
+        groups.append((NOTHING_APPLIES, [str(site) for site in report.other_sites]))
     for reason, all_sites in groups:
         sites = list(dict.fromkeys(all_sites))
-        more = f" and {len(sites) - NOT_EXERCISED_MAX} more" if sites[NOT_EXERCISED_MAX:] else ""
+        more = f" and {len(sites) - NOT_EXERCISED_MAX} more" if len(sites) > NOT_EXERCISED_MAX else ""
         yield f"not exercised: {reason}"
         yield from _wrapped("  ", ", ".join(sites[:NOT_EXERCISED_MAX]) + more)
     seen = {each.kind for each in (*report.targets, *report.accepted)}
-    if not is_selection and (unseen := [kind for kind in ADVICE if kind not in seen]):
+    unseen = [kind for kind in ADVICE if kind not in seen]
+    if unseen and not is_selection:
         yield from _wrapped("not exercised: ", f"the tests reach no call that could show {', '.join(unseen)}")
     for finding in report.findings:
         yield ""
         yield from _finding_lines(finding, source_line(finding.trial.site), report.command(finding.trial))
         if is_selection and finding.output:
-            yield from ("", *(f"    {printable(line.expandtabs())}".rstrip() for line in finding.output.splitlines()))
+            yield ""
+            for line in finding.output.splitlines():
+                yield f"    {printable(line.expandtabs())}".rstrip()
     sites_checked = len({each.site for each in report.targets if each.exercised})
     accepted = f", {len(report.accepted)} accepted" if report.accepted else ""
     yield ""
@@ -117,7 +125,7 @@ def _finding_lines(finding: SiteFinding, source: str, command: str) -> Iterator[
     level = "confirmed" if verdict.is_confirmed else "possible"
     yield printable(f"{trial.site}: {level}: {verdict.title} [{trial.kind}]")
     if shown := (source or exchange.expression).strip():
-        yield f"    {printable(shown[:SOURCE_MAX])}{'…' if shown[SOURCE_MAX:] else ''}"
+        yield f"    {printable(shown[:SOURCE_MAX])}{'…' if len(shown) > SOURCE_MAX else ''}"
     sentences = (verdict.dynamodb, verdict.code, verdict.effect, *ADVICE[trial.kind])
     for label, text in zip(("DynamoDB", "The code", "The test", "On AWS", "Usual fix"), sentences, strict=True):
         yield from _wrapped(f"  {label:<10}", text)
@@ -138,11 +146,12 @@ def _wrapped(label: str, text: str) -> list[str]:
 
 def json_form(report: CheckReport) -> dict[str, Any]:
     """Return the report file's content. docs/using/check.md describes it."""
+    not_exercised = [_site_form(each.kind, each.site) | {"reason": each.reason} for each in report.not_exercised]
+    not_applicable = [_site_form(None, each) | {"reason": NOTHING_APPLIES} for each in report.other_sites]
     return {
         "findings": [_finding_form(each, report.command(each.trial)) for each in reversed(report.findings)],
         "accepted": [_site_form(each.kind, each.site) for each in report.accepted],
-        "not_exercised": [_site_form(each.kind, each.site) | {"reason": each.reason} for each in report.not_exercised]
-        + [_site_form(None, each) | {"reason": NOTHING_APPLIES} for each in report.other_sites],
+        "not_exercised": not_exercised + not_applicable,
     }
 
 

@@ -1,4 +1,8 @@
-"""One check from its options to its report, for pytest and `trizone run` alike. It reads and writes the files."""
+"""Runs one check from its options to its report, for pytest and `trizone run` alike. It reads and writes the files.
+
+A check reruns an application's tests with faults at its DynamoDB call sites. It skips the sites that the user has
+accepted, either with a comment in the source or in a baseline, which is the JSON report of an earlier check.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ _SOURCE_SUFFIXES: Final = (".py", ".js", ".cjs", ".mjs", ".ts")
 
 
 class CheckOptions(NamedTuple):
-    """`only` has selectors of the form KIND, SITE or KIND@SITE. `root` is the folder to which sites are relative."""
+    """A check's options. `only` has selectors of the form KIND, SITE or KIND@SITE. Sites are relative to `root`."""
 
     root: Path
     report: Path | None = None
@@ -34,6 +38,8 @@ class CheckOptions(NamedTuple):
 
 
 class _ListedSite(NamedTuple):
+    """An entry of a baseline."""
+
     kind: Kind
     file: str | None = None
     function: str | None = None
@@ -42,13 +48,16 @@ class _ListedSite(NamedTuple):
     expression: str = ""
 
     def identity(self) -> tuple[str | None, ...]:
-        """Leave out the line, so that edits above a site do not bring its finding back."""
+        """Return the key by which sites match. It has no line, so edits above a site do not bring its finding back."""
         place = (self.file, self.function or "") if self.file else (self.table, self.expression)
         return self.kind, self.operation, *place
 
 
 class CheckSession:
-    """Feed `search` the first runs, call `run`, and then `finish`. The constructor raises ValueError for an option."""
+    """One check. Give each test's first run to `search.learn`, call `run`, and then `finish`.
+
+    The constructor raises ValueError for an invalid option.
+    """
 
     def __init__(self, options: CheckOptions) -> None:
         self.search = TrialSearch()
@@ -59,7 +68,7 @@ class CheckSession:
         self._lines = cache(self._read_lines)
         if options.report is not None and not _is_writable(options.report):
             raise ValueError(f"The report cannot be written to {options.report}; name a file in a folder that exists.")
-        if options.report is not None and options.report.suffix in _SOURCE_SUFFIXES:  # its own name was left out
+        if options.report is not None and options.report.suffix in _SOURCE_SUFFIXES:  # the option took a test's path
             raise ValueError(f"The report would replace the source file {options.report}; name a JSON file.")
         if (
             options.only
@@ -71,8 +80,9 @@ class CheckSession:
                 f"A check of only some sites would drop the others from {options.report}; name another file."
             )
         for each in options.only:
-            if re.fullmatch("[a-z-]+@.*", each) and each.partition("@")[0] not in KINDS:
-                raise ValueError(f"There is no kind {each.partition('@')[0]!r}; the kinds are {', '.join(KINDS)}.")
+            kind = each.partition("@")[0]
+            if re.fullmatch("[a-z-]+@.*", each) and kind not in KINDS:
+                raise ValueError(f"There is no kind {kind!r}; the kinds are {', '.join(KINDS)}.")
 
     def run(self, runner: Runner, on_progress: Callable[[int, int], None]) -> None:
         """Check the sites that are selected and not accepted."""
@@ -105,6 +115,7 @@ class CheckSession:
         return not self.options.only or any(each.removeprefix("./") in names for each in self.options.only)
 
     def _is_accepted(self, target: SiteTarget) -> bool:
+        """Return whether a comment or the baseline accepts the target. Warn of unknown kinds in comments."""
         site = target.site
         listed = _ListedSite(target.kind, site.file, site.function, site.operation, site.table, site.expression)
         for comment in self._comments(site):
@@ -118,17 +129,21 @@ class CheckSession:
 
     def _comments(self, site: CallSite) -> Iterator[str]:
         """Yield what follows "trizone: accept" alone on the line above the site, or on any line of its call."""
-        if above := _COMMENT.match(self._source(site, 1).lstrip()):
+        if above := _COMMENT.match(self._source(site, -1).lstrip()):
             yield above[1]
-        depth = 0
+        open_parentheses = 0
         for below in range(CALL_LINES_MAX):
-            if comment := _COMMENT.search(line := self._source(site, -below)):
+            line = self._source(site, below)
+            if comment := _COMMENT.search(line):
                 yield comment[1]
-            if (depth := depth + line.count("(") - line.count(")")) <= 0:
+            open_parentheses += line.count("(") - line.count(")")
+            if open_parentheses <= 0:
                 return
 
-    def _source(self, site: CallSite, lines_above: int) -> str:
-        lines, number = self._lines(site.file) if site.file else [], site.line - lines_above
+    def _source(self, site: CallSite, offset: int) -> str:
+        """Return the source line that is `offset` lines below the site, or "" if there is none."""
+        lines = self._lines(site.file) if site.file else []
+        number = site.line + offset
         return lines[number - 1] if 0 < number <= len(lines) else ""
 
     def _read_lines(self, file: str) -> list[str]:

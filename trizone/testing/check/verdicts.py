@@ -1,7 +1,12 @@
-"""One rule for each behaviour, which turns a trial into a verdict or finds no fault with the code. Pure.
+"""Judges whether the application has handled the fault of a trial, with one rule for each behaviour. Pure.
+
+A trial reruns a test with one injected fault. A rule gets it as a `Case`, in which `hit` is the first request that the
+fault has changed, `twins` are the same request in two undisturbed runs, and `endings` say what the application returned
+or raised. It returns None if it finds no bug. Its texts `dynamodb` and `code` complete the report's sentences
+"DynamoDB ..." and "The code ...".
 
 A rule first needs evidence in the requests. It then looks for signs that the application has told its caller, which is
-no bug. Where those cannot be seen, as without a hook, a doubtful case stays unconfirmed.
+no bug. Where those cannot be seen, as without a hook in the tested process, a doubtful case stays unconfirmed.
 """
 
 from __future__ import annotations
@@ -31,7 +36,8 @@ _CONFLICT_ERROR: Final = re.compile("TransactionCancel|TransactionConflict|Trans
 
 def judge(case: Case) -> SiteVerdict | None:
     """Return what the trial has shown, or None if the code has handled the behaviour."""
-    if (verdict := _RULES[case.trial.kind](case)) is None and case.run.outcome == "stopped":
+    verdict = _RULES[case.trial.kind](case)
+    if verdict is None and case.run.outcome == "stopped":
         dynamodb = f"answered {_request(case.hit)} as the fault {case.hit.fault} does."
         return case.verdict("the test does not end", dynamodb, "loops, or waits for long.", may_confirm=False)
     return verdict
@@ -42,10 +48,13 @@ def _request(exchange: Exchange) -> str:
 
 
 def _unprocessed(case: Case) -> SiteVerdict | None:
-    last, hit = case.hits[-1], case.hit
+    """Judge whether the code sends a batch's unprocessed items again."""
+    hit = case.hit
+    last = case.hits[-1]
     dynamodb = f"left {len(hit.left)} of the {len(hit.keys)} items of {_request(hit)} unprocessed."
     left = {key for each in case.hits for key in each.left}
-    lost, is_next = set(left), True
+    lost = set(left)
+    is_next = True  # while all requests since the batch are alike
     for each in case.later(hit):
         is_alike = each.site is not None and each.writes == hit.writes
         is_next &= is_alike
@@ -61,12 +70,16 @@ def _unprocessed(case: Case) -> SiteVerdict | None:
 
 
 def _short_page(case: Case) -> SiteVerdict | None:
-    hit, starts = case.hit, {each.start for each in case.later(case.hit)}
+    """Judge whether the code reads on after a page that has ended early."""
+    hit = case.hit
+    starts = {each.start for each in case.later(case.hit)}
     dynamodb = f"ended a page of {_request(hit)} early, with a key to continue from."
-    last = next((each for each in case.hits if each.next not in starts), None)
+    last = next((each for each in case.hits if each.next not in starts), None)  # the page at which it has stopped
     if (last or hit).fault == "empty-page":
         dynamodb = f"answered {_request(hit)} with a page that has no items, but a key to continue from."
-    if len(case.hits) >= PAGE_REPEATS_MAX > 2 * len(at_site(case.controls[1], case.trial.site)) and last:
+    usual_requests = len(at_site(case.controls[1], case.trial.site))
+    is_looping = len(case.hits) >= PAGE_REPEATS_MAX and 2 * usual_requests < PAGE_REPEATS_MAX
+    if is_looping and last:
         effect = f"would not have ended, so the fault was lifted after {PAGE_REPEATS_MAX} requests."
         return SiteVerdict(True, "the first page is read for ever", dynamodb, "asked again without that key.", effect)
     if last is None:
@@ -86,17 +99,19 @@ def _after_following(case: Case, title: str, dynamodb: str) -> SiteVerdict | Non
 
 
 def _is_followed_in_call(case: Case) -> bool:
+    """Return whether the same call has read the next page. True also without a next page, or if calls are unknown."""
     hit = case.hit
     return not (hit.next and hit.origin.call) or any(each.start == hit.next for each in rest_after(case.run, hit))
 
 
 def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -> SiteVerdict | None:
-    """Judge code that has not taken up what `last` left to do. It may have passed that on to its caller."""
-    hit, has_looked = case.hit, case.run.looked.get(last.origin.request)
+    """Judge code that has not requested what `last` left to do. It may have passed that on to its caller."""
+    hit = case.hit
+    has_looked = case.run.looked.get(last.origin.request)
     if case.run.outcome == "stopped":  # code that has taken up the first remainder may be in a long backoff
         return case.verdict(title, dynamodb, code) if last is hit else None
     if any(part in REMAINDERS for path in case.new_paths() for part in path.split(".")):
-        return None
+        return None  # it has returned the remainder
     if has_looked is False and last is hit:
         return case.verdict(title, dynamodb, code)
     if case.has_raised or case.new_paths() or (hit.writes and _has_noticed(case, last)):
@@ -111,7 +126,9 @@ def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -
         depths = range(1, len(case.run.endings[hit.origin.request]))
         is_unclear = any(map(case.new_paths, depths))  # an inner function has returned the rest
         inner = filter(None, map(case.endings, depths))
-        if case.has_other_result and any(each[0].has_raised > each[1].has_raised for each in inner):
+        if case.has_other_result and any(
+            disturbed.has_raised and not before.has_raised for disturbed, before, _ in inner
+        ):
             if case.endings()[0].result:
                 return None  # an error has become another answer, such as a status 500
             is_unclear = True
@@ -121,7 +138,8 @@ def _dropped(case: Case, last: Exchange, title: str, dynamodb: str, code: str) -
         is_unclear = last is hit
     if is_unclear and not case.has_changed:
         return None
-    code += " It may have passed the rest to its caller." if is_unclear else ""
+    if is_unclear:
+        code += " It may have passed the rest to its caller."
     return case.verdict(title, dynamodb, code, may_confirm=not is_unclear)
 
 
@@ -134,6 +152,7 @@ def _has_noticed(case: Case, write: Exchange) -> bool:
 
 
 def _lost_reply(case: Case) -> SiteVerdict | None:
+    """Judge whether it is safe to retry a write that was applied, but whose reply was lost."""
     hit = case.hit
     retry = next((each for each in case.later(hit) if (each.site, each.keys) == (hit.site, hit.keys)), None)
     if retry is None or (hit.origin.call != retry.origin.call and hit.digest != retry.digest):
@@ -155,12 +174,15 @@ def _lost_reply(case: Case) -> SiteVerdict | None:
 
 
 def _change(first: Values, second: Values) -> str:
+    """Describe one difference between two versions of an item."""
     path = min((each for each in first.keys() & second.keys() if first[each] != second[each]), default="")
     return f"{path} became {first[path]} and then {second[path]}" if path else "the item changed again"
 
 
 def _stale_read(case: Case) -> SiteVerdict | None:
-    hit, run = case.hit, case.run
+    """Judge whether the code relies on an eventually consistent read to show its own last write."""
+    hit = case.hit
+    run = case.run
     rest = rest_after(run, hit)
     if not (case.has_changed and case.twins):
         return None
@@ -168,7 +190,8 @@ def _stale_read(case: Case) -> SiteVerdict | None:
     dynamodb = f"answered {_request(hit)} from {source} that lacked the application's own last write."
     before, after = (written(rest_after(*twin)) for twin in case.twins)
     mask = case.mask
-    expected, actual = mask.bag(before), mask.bag(written(rest))
+    expected = mask.bag(before)
+    actual = mask.bag(written(rest))
     is_comparable = expected == mask.bag(after)
     if is_comparable and actual - expected:
         return case.verdict("a write relies on a stale read", dynamodb, "went on to write what it otherwise does not.")
@@ -186,6 +209,7 @@ def _stale_read(case: Case) -> SiteVerdict | None:
 
 
 def _conflict(case: Case) -> SiteVerdict | None:
+    """Judge whether the code retries or reports a transaction that a conflict has cancelled."""
     hit = case.hit
     if hit.origin.call:  # the next transaction of a loop is no retry
         is_retried = _attempts(case.run, hit) > min((_attempts(*twin) for twin in case.twins), default=1)
@@ -212,14 +236,15 @@ def _is_alike(each: Exchange, write: Exchange) -> bool:
 
 
 def _duplicate_batch(case: Case) -> SiteVerdict | None:
-    site, (before, after) = case.trial.site, case.controls
+    """Judge whether a stream's handler is idempotent."""
+    site = case.trial.site
+    before, after = case.controls
     dynamodb = "delivered a batch of stream records twice."
     mask = case.mask
-    if len(changes := _changes(case.run, site, mask)) > len(_changes(after, site, mask)):
-        items = (
-            stored(run, {key for each in at_site(run, site) for key in each.after}) for run in (case.run, before, after)
-        )
-        if differs(*items):
+    changes = _changes(case.run, site, mask)
+    if len(changes) > len(_changes(after, site, mask)):
+        items = _stored_by(case.run, site)
+        if differs(items, _stored_by(before, site), _stored_by(after, site)):
             old, new = changes[-1]
             code = f"repeated {_request(case.hit)}, and {_change(old, new) if old else 'stored a second item'}."
             return case.verdict("a repeated batch is applied twice", dynamodb, code)
@@ -231,9 +256,16 @@ def _duplicate_batch(case: Case) -> SiteVerdict | None:
     return None
 
 
+def _stored_by(run: RecordedRun, site: CallSite) -> list[Values]:
+    """Return the final state of the items that the site has written."""
+    keys = {key for exchange in at_site(run, site) for key in exchange.after}
+    return stored(run, keys)
+
+
 def _changes(run: RecordedRun, site: CallSite, mask: Mask) -> list[tuple[Values, Values]]:
     """Return each item before and after each write of the site that has changed it."""
-    items, changes = dict[str, Values](), []
+    items: dict[str, Values] = {}
+    changes = []
     for each in run.exchanges:
         for key, item in each.after.items():
             if each.site == site and (key not in items or mask.visible(items[key]) != mask.visible(item)):

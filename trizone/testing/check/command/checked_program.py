@@ -1,4 +1,8 @@
-"""`trizone run --check`: runs a user's command once undisturbed, and then again for each round of trials."""
+"""`trizone run --check`: runs a user's command once undisturbed, and then again for each round of trials.
+
+A trial injects one fault into one test. For Jest and Vitest, `node_hook.cjs` tells the tests apart, so one round can
+hold a trial for each test. Any other command counts as a single test.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ HOOK: Final = Path(__file__).with_name("node_hook.cjs")
 TRIALS: Final = 2
 REPEATS: Final = 2
 TIMEOUT_S: Final = 15.0
-"""Beyond `SLOWDOWN_MAX` times the first run, a rerun is stopped."""
+"""A rerun is stopped after this time plus `SLOWDOWN_MAX` times the duration of the first run."""
 SLOWDOWN_MAX: Final = 2
 OUTPUT_BYTES: Final = 20_000
 WHOLE: Final = ""
@@ -72,8 +76,13 @@ async def check_program(
     *,
     needs_requests: bool,
 ) -> int:
-    """Print the report. Return 1 for a confirmed finding, and else the first run's exit code. Raises CommandError."""
-    loop, stop, signals = asyncio.get_running_loop(), asyncio.Event(), list[int]()
+    """Check the command's tests, and print the report. `repeat` gives the command line that repeats a trial.
+
+    Return 1 for a confirmed finding, and else the first run's exit code. Raises CommandError.
+    """
+    loop = asyncio.get_running_loop()
+    stop = asyncio.Event()
+    signals: list[int] = []
 
     def interrupt(number: int) -> None:
         signals.append(number)
@@ -85,7 +94,8 @@ async def check_program(
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
             loop.add_signal_handler(number, interrupt, number)
-    code, has_failed = 0, False
+    code = 0
+    has_failed = False
     async with running_server(up, options, stop) as (front, started):
         with temporary_folder() as folder, suppress(_InterruptedError):
             environment = dummy_environment(os.environ, started.endpoint, options.region)
@@ -102,7 +112,9 @@ async def check_program(
                 await asyncio.to_thread(session.run, Runner(rerun, len(runs), TRIALS, REPEATS), _print_progress)
             lines, has_failed = session.finish(repeat)
             print("", *refused, *lines, sep="\n", flush=True)
-    return 128 + signals[0] if signals else 1 if has_failed else code
+    if signals:
+        return 128 + signals[0]  # as a shell reports a signal
+    return 1 if has_failed else code
 
 
 def _print_progress(done: int, total: int) -> None:
@@ -122,12 +134,17 @@ class _Program:
         folder: Path,
         root: Path,
     ) -> None:
-        self._command, self._front, self._stop, self._folder, self._root = command, front, stop, folder, root
+        self._command = command
+        self._front = front
+        self._stop = stop
+        self._folder = folder
+        self._root = root
         # The copy finds its settings beside it, so it works wherever NODE_OPTIONS arrives.
-        self._environment = environment | node_preload(environment, shutil.copyfile(HOOK, folder / HOOK.name))
+        hook_copy = shutil.copyfile(HOOK, folder / HOOK.name)
+        self._environment = environment | node_preload(environment, hook_copy)
         self._monitor = Monitor(is_for_pytest=False)
         front.pass_on = self._monitor.handle
-        self._usual_s: float | None = None
+        self._usual_s: float | None = None  # the duration of the first run
 
     async def first_run(self) -> tuple[int, dict[str, RecordedRun]]:
         """Return the exit code and each test's run. The output goes to the user. Raises _InterruptedError."""
@@ -136,11 +153,12 @@ class _Program:
         return code, _by_test(whole, events) or {WHOLE: whole}
 
     async def rerun(self, plan: Plan) -> dict[str, RecordedRun]:
-        """As `Runner.run`. Raises _InterruptedError."""
+        """Reset the tables, run the command with the plan's trials, and return the runs. Raises _InterruptedError."""
         await self._front.tenants.reset("", self._front.tenants.options.prepare)
         with open(self._folder / "output", "w+b") as output:  # noqa: ASYNC230 (nothing else waits meanwhile)
             _, whole, events = await self._run(plan, output)
-            output.seek(max(0, output.seek(0, os.SEEK_END) - OUTPUT_BYTES))
+            size = output.seek(0, os.SEEK_END)
+            output.seek(max(0, size - OUTPUT_BYTES))
             whole.output = output.read().decode(errors="replace")
         if WHOLE in plan:
             return {WHOLE: whole}
@@ -156,7 +174,8 @@ class _Program:
         """Run the command, in which the hook skips the tests that the plan does not need. Raises _InterruptedError."""
         if self._stop.is_set():
             raise _InterruptedError
-        (events_file := self._folder / "events").write_bytes(b"")
+        events_file = self._folder / "events"
+        events_file.write_bytes(b"")
         planned = list(plan) if plan and WHOLE not in plan else None
         hook_settings = {"root": str(self._root), "events": str(events_file), "planned": planned}
         (self._folder / "hook.json").write_bytes(orjson.dumps(hook_settings))
@@ -176,8 +195,11 @@ class _Program:
         for line in events_file.read_bytes().splitlines():
             with suppress(msgspec.DecodeError):  # a process was killed while it wrote
                 events.append(msgspec.json.decode(line, type=_HookEvent))
-        run = RecordedRun(await self._monitor.end(), "stopped" if not has_ended else "failed" if code else "passed")
-        run.failure, run.seconds = f"the command ended with code {code}", time.monotonic() - started_at
+        run = RecordedRun(await self._monitor.end(), "failed" if code else "passed")
+        if not has_ended:
+            run.outcome = "stopped"
+        run.failure = f"the command ended with code {code}"
+        run.seconds = time.monotonic() - started_at
         run.looked = {each.request: each.looked for each in events if each.request}
         if self._stop.is_set():
             raise _InterruptedError
@@ -187,13 +209,15 @@ class _Program:
         """Return the exit code as a shell reports it, and whether the command has ended by itself."""
         timeout_s = None if self._usual_s is None else TIMEOUT_S + SLOWDOWN_MAX * self._usual_s
         with guarding_group(process.pid):
-            ending, stopping = start(partial(asyncio.to_thread, process.wait)), start(self._stop.wait)
+            ending = start(partial(asyncio.to_thread, process.wait))
+            stopping = start(self._stop.wait)
             done, _ = await asyncio.wait([ending, stopping], timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
             stopping.cancel()
             with suppress(ProcessLookupError, PermissionError):
                 os.killpg(process.pid, signal.SIGKILL)  # what it has left behind would disturb the next run
             code = unwrap(await ending)
-        return code if code >= 0 else 128 - code, ending in done
+        shell_code = code if code >= 0 else 128 - code
+        return shell_code, ending in done
 
 
 def _by_test(whole: RecordedRun, events: Sequence[_HookEvent]) -> dict[str, RecordedRun]:
@@ -201,10 +225,11 @@ def _by_test(whole: RecordedRun, events: Sequence[_HookEvent]) -> dict[str, Reco
     exchanges: Mapping[str, list[Exchange]] = defaultdict(list)
     for each in whole.exchanges:
         exchanges[each.origin.test].append(each)
-    return {
-        each.test: RecordedRun(
-            exchanges[each.test], each.outcome, each.output.partition("\n")[0][:200], each.output, looked=whole.looked
-        )
-        for each in sorted(events, key=lambda each: each.test)
-        if each.test and each.test in exchanges
-    }
+    runs = {}
+    for event in sorted(events, key=lambda each: each.test):
+        if event.test and event.test in exchanges:
+            first_line = event.output.partition("\n")[0][:200]
+            runs[event.test] = RecordedRun(
+                exchanges[event.test], event.outcome, first_line, event.output, looked=whole.looked
+            )
+    return runs

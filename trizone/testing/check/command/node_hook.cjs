@@ -1,6 +1,7 @@
 // Adds call sites and tests to `trizone run --check` for the AWS SDK for JavaScript v3. NODE_OPTIONS loads it into every
 // Node process of the command. It labels each DynamoDB request with an Origin (model.py), and appends to a file how
-// each test of Jest or Vitest ends and which remainders the code reads. It runs as a copy beside its settings.
+// each test of Jest or Vitest ends and which remainders the code reads. A remainder is a reply's member that says that
+// work remains, such as UnprocessedItems. The file runs as a copy beside its settings, which checked_program.py writes.
 "use strict";
 const { AsyncLocalStorage } = require("node:async_hooks");
 const fs = require("node:fs");
@@ -29,10 +30,16 @@ function note(event) {
   fs.appendFileSync(events, `${stringify(event)}\n`);
 }
 
+/** Classifies a test's error, with the names of `RecordedRun.outcome`. */
+function failureKind(error) {
+  const isAssertion = error?.matcherResult || /Assertion/.test(error?.name) || !error?.name;
+  if (isAssertion) return "assertion";
+  return ["TypeError", "ReferenceError"].includes(error.name) ? "crash" : "error";
+}
+
 function noteOutcome(test, errors) {
   const [error] = errors;
-  const isAssertion = error?.matcherResult || /Assertion/.test(error?.name) || !error?.name;
-  const outcome = isAssertion ? "assertion" : ["TypeError", "ReferenceError"].includes(error.name) ? "crash" : "error";
+  const outcome = failureKind(error);
   const output = stripVTControlCharacters(String(error?.stack ?? error ?? "")).slice(0, 4000);
   note({ test, outcome: errors.length ? outcome : "passed", output });
 }
@@ -57,8 +64,10 @@ function callers() {
 }
 
 function callersIn(stack) {
-  const application = [], tests = [];
-  for (const [, name = "", place, line] of stack.split("\n").map((each) => FRAME.exec(each)).filter(Boolean)) {
+  const application = [];
+  const tests = [];
+  const frames = stack.split("\n").map((each) => FRAME.exec(each)).filter(Boolean);
+  for (const [, name = "", place, line] of frames) {
     const absolute = place.startsWith("file:") ? fileURLToPath(place) : place;
     if (absolute === __filename || absolute.includes("/node_modules/")) continue;
     const file = path.relative(root, absolute);
@@ -68,6 +77,7 @@ function callersIn(stack) {
   return { application, tests };
 }
 
+/** Returns the Origin of the SDK call that is on the stack now. */
 function originOfCall() {
   followVitest();
   const { application, tests } = callers();
@@ -83,14 +93,22 @@ function originOfCall() {
 /** Makes the members that say what remains report their first reading. */
 function watch(reply, request) {
   for (const name of REMAINDERS.filter((each) => Object.keys(reply?.[each] ?? {}).length)) {
-    let value = reply[name], isRead = false;
+    let value = reply[name];
+    let isRead = false;
     note({ request, looked: false });
-    const get = () => (isRead || note({ request, looked: (isRead = true) }), value);
+    const get = () => {
+      if (!isRead) {
+        isRead = true;
+        note({ request, looked: true });
+      }
+      return value;
+    };
     Object.defineProperty(reply, name, { get, set: (other) => (value = other), enumerable: true, configurable: true });
   }
   return reply;
 }
 
+/** Makes the SDK's clients record each call's origin, which the patch of `http.request` below sends as a header. */
 function patchClients(exported) {
   for (const client of [exported?.DynamoDBClient, exported?.DynamoDBDocumentClient]) {
     const prototype = client?.prototype;
@@ -117,6 +135,7 @@ http.request = function (...given) {
 };
 Module.syncBuiltinESMExports();
 
+/** Returns a unique name for a test. `known` counts how often each name has occurred. */
 function testName(file, names, known) {
   const name = Buffer.from([file, ...names].join(" > ").slice(0, NAME_MAX)).toString(); // without lone surrogates
   known.set(name, (known.get(name) ?? 0) + 1);
@@ -125,7 +144,8 @@ function testName(file, names, known) {
 
 /** Follows the tests of one Jest file. A rerun skips those after its last planned one, since no earlier one needs them. */
 function followJest(environment, testPath) {
-  const file = path.relative(root, testPath), known = new Map();
+  const file = path.relative(root, testPath);
+  const known = new Map();
   const handleTestEvent = environment.handleTestEvent?.bind(environment);
   const awaited = planned && new Set(planned.filter((each) => each.startsWith(`${file} > `)));
   current = { test: "", file, isNeeded: awaited?.size !== 0 };
@@ -146,7 +166,7 @@ function followJest(environment, testPath) {
   };
 }
 
-/** Jest loads modules itself, once for each test file. */
+/** Hooks into Jest's loader, because Jest loads modules itself, once for each test file. */
 function patchJest(Runtime) {
   if (!Runtime?.prototype?.requireModule || patched.has(Runtime)) return;
   patched.add(Runtime);
@@ -164,9 +184,10 @@ function patchJest(Runtime) {
   };
 }
 
-const vitestNames = new WeakMap(), vitestKnown = new Map();
+const vitestNames = new WeakMap();
+const vitestKnown = new Map();
 
-/** Vitest keeps the running test in a global variable. */
+/** Sets `current` to the running test, which Vitest keeps in a global variable. */
 function followVitest() {
   const { current: task, filepath } = globalThis.__vitest_worker__ ?? {};
   if (!filepath) return;

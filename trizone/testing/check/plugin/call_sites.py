@@ -1,4 +1,7 @@
-"""Tells the application's code from tests and libraries, and finds the application's frames on a stack."""
+"""Tells the application's code from tests and libraries, and finds the application's frames on a stack.
+
+`pytest --trizone-check` injects faults only into the application's requests, and reports the lines that made them.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +41,7 @@ class CallerFrame(NamedTuple):
 
 
 class CallSites:
-    """`test_files` takes the files that pytest has collected, whatever their names."""
+    """A classifier of stack frames. Set `test_files` to the files that pytest has collected, whatever their names."""
 
     def __init__(self, root: Path) -> None:
         self.test_files: set[str] = set()
@@ -46,35 +49,36 @@ class CallSites:
         self._files: dict[str, SourceFile] = {}
 
     def callers(self, frame: FrameType | None) -> tuple[list[CallerFrame], bool]:
-        """Return the application's frames, outermost first, and whether test code has called that one.
+        """Return the application's frames, outermost first, and whether test code has called the outermost.
 
         The search ends with the thread or task. There are none if the innermost code outside the libraries is a test's
         or a fixture's.
         """
         found: list[CallerFrame] = []
-        is_test_inside = False
+        is_test_inside = False  # whether test code is nearer to the request than any frame of the application
         while frame is not None:
+            function = frame.f_code.co_name
             role, name = self._file(frame.f_code.co_filename)
             if role == "application" and _module(frame.f_back).startswith("_pytest."):
                 role = "test"  # a fixture in a plugin
             if role == "library":
-                if frame.f_code.co_name == "_run" and _module(frame) == "asyncio.events":
+                if function == "_run" and _module(frame) == "asyncio.events":
                     break  # whoever runs the event loop need not have started this task
-                if (
-                    frame.f_code.co_name == "_call_unwatched"
-                    and _module(frame) == "trizone.testing.check.plugin.results"
-                ):
+                if function == "_call_unwatched" and _module(frame) == "trizone.testing.check.plugin.results":
                     return found[::-1], True  # a handler's second call is no part of its first
                 # A test's patch of botocore, as is common with moto, is not the author of the request.
-                is_test_inside &= not (frame.f_code.co_name == "_api_call" and _module(frame) == "botocore.client")
+                if function == "_api_call" and _module(frame) == "botocore.client":
+                    is_test_inside = False
             elif role == "test" and not found:
                 is_test_inside = True
             elif role == "test" or is_test_inside:
-                return [] if frame.f_code.co_name in _TEARDOWNS else found[::-1], True
-            elif not (found and found[-1].frame.f_code.co_name.startswith("<") and found[-1].file == name):
+                if function in _TEARDOWNS:
+                    return [], True
+                return found[::-1], True
+            elif found and found[-1].frame.f_code.co_name.startswith("<") and found[-1].file == name:
+                found[-1] = found[-1]._replace(frame=frame)  # a comprehension is a part of its function
+            else:
                 found.append(CallerFrame(frame, name, frame.f_lineno))
-            else:  # a comprehension is a part of its function
-                found[-1] = found[-1]._replace(frame=frame)
             frame = frame.f_back
         return found[::-1], is_test_inside
 
@@ -87,9 +91,11 @@ class CallSites:
         path = Path(os.path.normpath(self._root / filename))
         if _INSTALLED.intersection(path.parts):
             # The project may be installed, as by tox. Then its source is here too.
-            inner = path.parts[max(at for at, part in enumerate(path.parts) if part in _INSTALLED) + 1 :]
+            packages_index = max(index for index, part in enumerate(path.parts) if part in _INSTALLED)
+            inner = path.parts[packages_index + 1 :]
             sources = (self._root.joinpath(folder, *inner) for folder in ("", "src"))
-            if (source := next(filter(os.path.isfile, sources), None)) is None:
+            source = next(filter(os.path.isfile, sources), None)
+            if source is None:
                 return SourceFile("library")
             path = source
         elif filename.startswith(("<", _OWN_FOLDER, _STANDARD_LIBRARY)) or path.suffix != ".py":
@@ -120,7 +126,8 @@ def _nested_names(outer: CodeType, prefix: str) -> Iterator[tuple[tuple[str, int
         if isinstance(code, CodeType):
             name = prefix + code.co_name
             yield (code.co_name, code.co_firstlineno), name
-            yield from _nested_names(code, f"{name}.<locals>." if code.co_flags & CO_OPTIMIZED else f"{name}.")
+            is_function = code.co_flags & CO_OPTIMIZED  # otherwise it is a class body
+            yield from _nested_names(code, f"{name}.<locals>." if is_function else f"{name}.")
 
 
 def _module(frame: FrameType | None) -> str:

@@ -1,4 +1,9 @@
-"""Labels each DynamoDB request of a checked suite with its `Origin`, and gathers what only this process can see."""
+"""Labels each DynamoDB request of a checked suite with its `Origin`, and gathers what only this process can see.
+
+For `pytest --trizone-check`, the origin tells the test server which line of the application has made a request. It is
+read from the stack, and followed across tasks and thread pools. During a rerun this module also records what the
+application's functions return, and whether they read a reply's remainder, such as UnprocessedItems.
+"""
 
 from __future__ import annotations
 
@@ -24,20 +29,24 @@ _Method: TypeAlias = Callable[..., Any]
 _STARTED_BY: Final = ContextVar[tuple[CallerFrame, ...]]("trizone_started_by", default=())
 """The application's frames that have started this task, or given this work to a thread."""
 _REQUEST: Final = ContextVar("trizone_request", default="")
+"""The id of the application's request that botocore is making in this context during a rerun, or ""."""
 
 
 class Origins:
-    """Call `begin` before each test and `end` after it. While `is_paused`, all requests count as the test's own."""
+    """The tracker of requests' origins. Call `begin` before each test and `end` after it.
+
+    While `is_paused`, all requests count as the test's own.
+    """
 
     def __init__(self, sites: CallSites, patches: Patches) -> None:
         self.is_paused = True
         self._sites = sites
         self._numbers = count()
-        self._calls: dict[FrameType, str] = {}
-        self._stacks: dict[str, list[FrameType]] = {}
-        self._looked: dict[str, bool] = {}
-        self._returns: ReturnWatch | None = None
-        self._repeats: Trial | None = None
+        self._calls: dict[FrameType, str] = {}  # the id of each call into the application, by its outermost frame
+        self._stacks: dict[str, list[FrameType]] = {}  # by request id: the application's frames
+        self._looked: dict[str, bool] = {}  # by request id: whether the remainder was read
+        self._returns: ReturnWatch | None = None  # only during a rerun
+        self._repeats: Trial | None = None  # the trial that still has to call a handler twice
         for module, client in (("botocore.client", "BaseClient"), ("aiobotocore.client", "AioBaseClient")):
             patches.wrap(module, f"{client}._make_api_call", self._call_api)
         patches.wrap("concurrent.futures.thread", "ThreadPoolExecutor.submit", self._submit)
@@ -45,22 +54,29 @@ class Origins:
 
     def begin(self, trial: Trial | None, *, is_rerun: bool) -> None:
         """Start to label a test's requests. Only a rerun is watched closely, since that takes time."""
-        self.is_paused, self._returns = False, ReturnWatch() if is_rerun else None
+        self.is_paused = False
+        self._returns = ReturnWatch() if is_rerun else None
         self._repeats = trial if trial and trial.kind == "duplicate-batch" else None
 
     def end(self) -> tuple[dict[str, bool], dict[str, list[Ending | None]]]:
-        """Return `RecordedRun.looked` and `RecordedRun.endings`."""
+        """Stop labelling, and return the test's `RecordedRun.looked` and `RecordedRun.endings`."""
         known = self._returns.endings if self._returns else {}
-        found = self._looked, {request: list(map(known.get, frames)) for request, frames in self._stacks.items()}
+        looked = self._looked
+        endings = {request: list(map(known.get, frames)) for request, frames in self._stacks.items()}
         if self._returns is not None:
             self._returns.close()
-        self.is_paused, self._returns, self._calls, self._stacks, self._looked = True, None, {}, {}, {}
-        return found
+        self.is_paused = True
+        self._returns = None
+        self._calls = {}
+        self._stacks = {}
+        self._looked = {}
+        return looked, endings
 
     @contextmanager
     def paused(self) -> Iterator[None]:
         """Treat the block's requests as the test's own."""
-        before, self.is_paused = self.is_paused, True
+        before = self.is_paused
+        self.is_paused = True
         try:
             yield
         finally:
@@ -71,16 +87,28 @@ class Origins:
         origin = Origin(port=port)
         _REQUEST.set("")
         if callers := self._callers():
-            (entry, _, _), (inner, file, line), request = callers[0], callers[-1], str(next(self._numbers))
-            call, trigger = self._calls.setdefault(entry, request), self._trigger(callers)
-            function, name = qualified_name(inner.f_code), f"{callers[0].file}:{qualified_name(entry.f_code)}"
-            origin = Origin("", file, line, function, call, name, request, trigger, port)
+            outermost = callers[0]
+            innermost = callers[-1]
+            request = str(next(self._numbers))
+            call = self._calls.setdefault(outermost.frame, request)
+            trigger = self._trigger(callers)
+            origin = Origin(
+                file=innermost.file,
+                line=innermost.line,
+                function=qualified_name(innermost.frame.f_code),
+                call=call,
+                entry=f"{outermost.file}:{qualified_name(outermost.frame.f_code)}",
+                request=request,
+                trigger=trigger,
+                port=port,
+            )
             if self._returns is not None:
                 self._stacks[request] = [each.frame for each in callers]
                 _REQUEST.set(request)
         return dumps(vars(origin))
 
     def _callers(self) -> list[CallerFrame]:
+        """Return the application's frames, outermost first, including those that have started this task or thread."""
         if self.is_paused:
             return []
         callers, is_complete = self._sites.callers(sys._getframe())
@@ -92,6 +120,7 @@ class Origins:
         return _started_by(self._callers(), original, *arguments, **keywords)
 
     def _submit(self, original: _Method, executor: Any, work: _Method, /, *arguments: Any, **keywords: Any) -> Any:
+        """Submit work to a thread pool, so that it knows the frames that have submitted it."""
         if not (callers := self._callers()):
             return original(executor, work, *arguments, **keywords)
         if isinstance(work, partial) and getattr(work.func, "__qualname__", "") == "Context.run" and work.args:
@@ -109,21 +138,28 @@ class Origins:
         return self._watched(await reply)
 
     def _watched(self, reply: Any) -> Any:
-        if not ((request := _REQUEST.get()) and type(reply) is dict and any(map(reply.get, REMAINDERS))):
+        """Wrap a reply that has a remainder, so that reading the remainder is recorded."""
+        request = _REQUEST.get()
+        if not (request and type(reply) is dict and any(map(reply.get, REMAINDERS))):
             return reply
-        watched, self._looked[request] = WatchedReply(reply), False
+        watched = WatchedReply(reply)
+        self._looked[request] = False
         watched.on_look = partial(self._looked.__setitem__, request, True)
         return watched
 
     def _trigger(self, callers: list[CallerFrame]) -> Literal["", "mapping", "direct"]:
-        """Say whether a stream's handler is running. If a test has called it, this line's trial repeats the call."""
+        """Return who has called the running stream handler: a "mapping", the test ("direct"), or "" if none runs.
+
+        If the test has, and a duplicate-batch trial targets this line, also arrange a second call of the handler.
+        """
         if any(each.f_globals.get("__name__") == TRIGGER_MODULE for each in _frames_from(callers[0].frame)):
             return "mapping"
         for frame, _, _ in callers:
             if (arguments := _stream_arguments(frame)) is None:
                 continue
             # The name leads to the handler with its decorators, which may be what makes it safe to repeat.
-            handler: Any = frame.f_globals.get(name := frame.f_code.co_name)
+            name = frame.f_code.co_name
+            handler: Any = frame.f_globals.get(name)
             if _is_method(frame):
                 handler = getattr(frame.f_locals.get(frame.f_code.co_varnames[0]), name, None)
             code = getattr(handler, "__code__", None)
@@ -131,7 +167,8 @@ class Origins:
             if called is None or frame.f_code.co_flags & (inspect.CO_COROUTINE | inspect.CO_GENERATOR):
                 continue
             site = self._repeats.site if self._repeats else None
-            if site and (site.file, site.line) == callers[-1][1:] and self._returns is not None:
+            is_target = site and (site.file, site.line) == (callers[-1].file, callers[-1].line)
+            if is_target and self._returns is not None:
                 self._repeats = None
                 self._returns.watch([called])
                 with suppress(Exception):  # an event that cannot be copied is used again as it is
@@ -142,6 +179,7 @@ class Origins:
 
 
 def _started_by(callers: list[CallerFrame], work: _Method, /, *arguments: Any, **keywords: Any) -> Any:
+    """Call `work` with `_STARTED_BY` set to `callers`."""
     token = _STARTED_BY.set(tuple(callers))
     try:
         return work(*arguments, **keywords)
@@ -161,7 +199,8 @@ def _is_method(frame: FrameType) -> bool:
 
 def _stream_arguments(frame: FrameType) -> list[Any] | None:
     """Return the frame's positional arguments after any `self`, if the first is an event of a DynamoDB stream."""
-    names = frame.f_code.co_varnames[_is_method(frame) : frame.f_code.co_argcount]
+    first = 1 if _is_method(frame) else 0
+    names = frame.f_code.co_varnames[first : frame.f_code.co_argcount]
     event = frame.f_locals.get(names[0]) if 0 < len(names) <= 2 else None
     records = event.get("Records") if type(event) is dict else None
     is_event = type(records) is list and records and type(records[0]) is dict and "dynamodb" in records[0]

@@ -1,4 +1,8 @@
-"""The hooks that `pytest --trizone-check` adds: they record each test, and then rerun some. See docs/using/check.md."""
+"""The hooks that `pytest --trizone-check` adds: they record each test, and then rerun some.
+
+The first run shows the sites, the lines at which the application calls DynamoDB. A trial then reruns one test with a
+fault at one site. `CheckSession` chooses and judges the trials. See docs/using/check.md.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +31,7 @@ from trizone.toolkit.terminal.text import counted
 TRIALS: Final = 3
 REPEATS: Final = 3
 OUTPUT_MAX: Final = 20_000
+DOTS_PER_LINE: Final = 60
 SLIPS: Final = (KeyError, IndexError, TypeError, AttributeError, StopIteration, UnboundLocalError, ZeroDivisionError)
 """The exceptions that code seldom raises on purpose."""
 NO_SITES: Final = (
@@ -49,16 +54,20 @@ def register_check(
                 f"pytest has taken {file} for a test, and so has not read this project's configuration. "
                 f"Write --trizone-{option}={file}, with the equals sign."
             )
-    files = (root / each if each else None for each in (report, baseline))
+    report_path = root / report if report else None
+    baseline_path = root / baseline if baseline else None
     try:
-        session = CheckSession(CheckOptions(root, next(files), next(files), tuple(only)))
+        session = CheckSession(CheckOptions(root, report_path, baseline_path, tuple(only)))
     except ValueError as error:
         raise pytest.UsageError(str(error)) from None
     config.pluginmanager.register(CheckPlugin(run, session), "trizone-check")
 
 
 def _has_lost_its_configuration(config: pytest.Config, file: Path) -> bool:
-    """pytest looks for its configuration beside every argument that names a file, before it knows plugins' options."""
+    """Return whether this argument has made pytest miss the project's configuration.
+
+    pytest looks for its configuration beside every argument that names a file, before it knows plugins' options.
+    """
     folder = config.invocation_params.dir
     if config.inipath is not None or not file.is_file() or file.resolve().is_relative_to(folder.resolve()):
         return False
@@ -67,17 +76,19 @@ def _has_lost_its_configuration(config: pytest.Config, file: Path) -> bool:
 
 
 class CheckPlugin:
-    """Records the first run of every test. Reruns happen in this process, each with all fixtures set up anew."""
+    """The plugin that records every test's first run, and reruns tests in this process with all fixtures anew."""
 
     def __init__(self, run: SuiteRun, session: CheckSession) -> None:
-        self._run, self._session = run, session
+        self._run = run
+        self._session = session
         self._sites = CallSites(session.options.root)
-        self._origins, self._watchdog = Origins(self._sites, run.patches), Watchdog(self._sites)
+        self._origins = Origins(self._sites, run.patches)
+        self._watchdog = Watchdog(self._sites)
         run.label_requests(self._origins.header)
         self._items: dict[str, tuple[pytest.Item, float]] = {}  # with the seconds of the first run
         self._reports: list[pytest.TestReport] = []
         self._error: BaseException | None = None  # the current test's first
-        self._usual_s: float | None = None  # during a rerun
+        self._usual_s: float | None = None  # during a rerun: the duration of the test's first run
         self._slowest_fixtures_s = 0.0
         self._lines: list[str] = []
 
@@ -98,16 +109,19 @@ class CheckPlugin:
             return
         try:
             with _silenced(session.config, self._reports):
-                self._session.run(Runner(self._rerun, 1, TRIALS, REPEATS), _ProgressLine(session.config))
+                runner = Runner(self._rerun, at_once=1, trials=TRIALS, repeats=REPEATS)
+                self._session.run(runner, _ProgressLine(session.config))
         except KeyboardInterrupt as interruption:
             outcome.force_exception(interruption)
         self._lines, has_failed = self._session.finish(self._command)
-        self._lines += [] if self._session.search.sites else [NO_SITES]
-        session.testsfailed += has_failed
+        if not self._session.search.sites:
+            self._lines.append(NO_SITES)
+        if has_failed:
+            session.testsfailed += 1
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, Any, None]:
-        """Learn a test's sites. One that sets its own faults expects to see just those."""
+        """Learn a test's sites, unless it sets its own faults and so expects to see just those."""
         self._begin(None, is_rerun=False)
         yield
         run = self._end()
@@ -145,7 +159,8 @@ class CheckPlugin:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
         """Note the exception with which a test has failed."""
-        if (yield).get_result().failed and call.excinfo is not None:
+        outcome = yield
+        if outcome.get_result().failed and call.excinfo is not None:
             self._error = self._error or call.excinfo.value
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
@@ -166,9 +181,11 @@ class CheckPlugin:
             terminalreporter._add_stats("confirmed by Trizone", confirmed)  # or the last line would say only "passed"
 
     def _limited(self, at_least_s: float = 0.0) -> Any:
+        """Return a context manager that limits the time of a rerun, and does nothing in the first run."""
         return ExitStack() if self._usual_s is None else self._watchdog.limiting(max(self._usual_s, at_least_s))
 
     def _rerun(self, plan: Plan) -> dict[str, RecordedRun]:
+        """Run the plan's only test again, on fresh tables."""
         ((test, trial),) = plan.items()
         item, self._usual_s = self._items[test]
         self._run.tables.reset("check")
@@ -180,27 +197,36 @@ class CheckPlugin:
 
     def _begin(self, trial: Trial | None, *, is_rerun: bool) -> None:
         self._reports.clear()
-        self._error, self._watchdog.has_fired = None, False
+        self._error = None
+        self._watchdog.has_fired = False
         self._run.process.call("begin_recording", trial=asdict(trial) if trial else None, reads_items=is_rerun)
         self._origins.begin(trial, is_rerun=is_rerun)
 
     def _end(self) -> RecordedRun:
+        """Stop recording, and return the test's requests and outcome."""
         looked, endings = self._origins.end()
         exchanges = [exchange_from(each) for each in self._run.process.call("end_recording")]
         run = RecordedRun(exchanges, "passed", seconds=sum(each.duration for each in self._reports))
-        run.looked, run.endings, error = looked, endings, self._error
+        run.looked = looked
+        run.endings = endings
+        error = self._error
         if failed := next((each for each in self._reports if each.failed), None):
-            is_assertion = isinstance(error, AssertionError) or not isinstance(error, Exception)
-            run.outcome = "assertion" if is_assertion else "crash" if type(error) in SLIPS else "error"
+            if isinstance(error, AssertionError) or not isinstance(error, Exception):
+                run.outcome = "assertion"
+            else:
+                run.outcome = "crash" if type(error) in SLIPS else "error"
             message = getattr(getattr(failed.longrepr, "reprcrash", None), "message", "") or failed.longreprtext
-            run.failure, run.output = message.strip().partition("\n")[0][:200], failed.longreprtext[-OUTPUT_MAX:]
+            run.failure = message.strip().partition("\n")[0][:200]
+            run.output = failed.longreprtext[-OUTPUT_MAX:]
         elif any(each.skipped for each in self._reports):
             run.outcome = "skipped"
-        run.outcome = "stopped" if self._watchdog.has_fired else run.outcome
+        if self._watchdog.has_fired:
+            run.outcome = "stopped"
         self._error = None
         return run
 
     def _command(self, trial: Trial) -> str:
+        """Return the command line that repeats the trial."""
         _, separator, name = trial.test.partition("::")
         test = os.path.relpath(self._items[trial.test][0].path, self._session.options.root) + separator + name
         launcher = ("trizone", "run", "--pytest", "--") if self._run.process.outside else ()
@@ -214,7 +240,7 @@ def _silenced(config: pytest.Config, reports: list[pytest.TestReport]) -> Iterat
     original = manager._inner_hookexec
 
     def execute(name: str, implementations: Any, arguments: dict[str, Any], is_first_only: bool) -> Any:
-        if name == _SILENCED[0]:
+        if name == "pytest_runtest_logreport":
             reports.append(arguments["report"])
         return [] if name in _SILENCED else original(name, implementations, arguments, is_first_only)
 
@@ -239,6 +265,7 @@ class _ProgressLine:
             self._shown = 0
             self._reporter.write(f"\nTrizone tries {counted(total, 'behaviour')} at the application's call sites\n")
         for number in range(self._shown + 1, done + 1):
-            self._reporter.write("." if number % 60 and number < total else f". [{number * 100 // total:3}%]\n")
+            ends_line = number % DOTS_PER_LINE == 0 or number >= total
+            self._reporter.write(f". [{number * 100 // total:3}%]\n" if ends_line else ".")
         self._shown = max(self._shown, done)
         self._reporter.flush()

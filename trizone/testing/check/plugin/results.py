@@ -1,4 +1,8 @@
-"""Sees what the application does with a reply: whether it reads the remainder, and what its functions return."""
+"""Observes what the application does with a reply: whether it reads the remainder, and what its functions return.
+
+A remainder is a member of a reply that says that work remains, such as UnprocessedItems or LastEvaluatedKey.
+`pytest --trizone-check` uses these observations to tell code that drops it from code that passes it to its caller.
+"""
 
 from __future__ import annotations
 
@@ -45,11 +49,11 @@ class WatchedReply(dict[str, Any]):
         return super().__contains__(name)
 
     def get(self, name: str, default: Any = None, /) -> Any:
-        """As `dict.get`."""
+        """Return a member as `dict.get` does, and note the access."""
         return self[name] if name in self else default  # noqa: SIM401 (this is `get`)
 
     def pop(self, name: str, /, *default: Any) -> Any:
-        """As `dict.pop`."""
+        """Remove a member as `dict.pop` does, and note the access."""
         self._note(name)
         return super().pop(name, *default)
 
@@ -61,7 +65,7 @@ class WatchedReply(dict[str, Any]):
 
 
 class ReturnWatch:
-    """Notes how frames end. It uses the profiler's hook, because coverage tools use the tracer's."""
+    """A recorder of how frames end. It uses the profiler's hook, because coverage tools use the tracer's."""
 
     def __init__(self) -> None:
         self.endings: dict[FrameType, Ending | None] = {}
@@ -77,17 +81,18 @@ class ReturnWatch:
 
     def close(self) -> None:
         """Stop watching, and let go of the frames. Other threads stop at their next event."""
-        self.endings, self.after_return = {}, {}
+        self.endings = {}
+        self.after_return = {}
 
     def _on_event(self, frame: FrameType, event: str, value: object) -> None:
+        """Record the end of a watched frame. The profiler reports an exception or a suspension as a "return" too."""
         if not self.endings:
             sys.setprofile(None)
         elif event == "return" and frame in self.endings:
             instruction = _last_instruction(frame)
             if instruction not in _SUSPENSIONS:
-                self.endings[frame] = Ending(
-                    instruction not in _RETURNS, result_values(value) | _held_by_arguments(frame)
-                )
+                result = result_values(value) | _held_by_arguments(frame)
+                self.endings[frame] = Ending(has_raised=instruction not in _RETURNS, result=result)
             if instruction in _RETURNS and frame in self.after_return:
                 self._call_unwatched(self.after_return.pop(frame))
 
@@ -103,7 +108,8 @@ class ReturnWatch:
 
 def _last_instruction(frame: FrameType) -> str:
     """Return the name of the instruction with which the frame has ended, or is suspended."""
-    last, *following = (dis.opname[each] for each in frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 4 : 2])
+    opcodes = frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 4 : 2]  # this one and the next, two bytes apart
+    last, *following = (dis.opname[opcode] for opcode in opcodes)
     return "YIELD_VALUE" if following == ["YIELD_FROM"] else last  # at an await, Python 3.10 steps back to repeat that
 
 
@@ -122,12 +128,13 @@ def _held_by_arguments(frame: FrameType) -> Values:
     """Return which parts of the arguments are not empty. A function may leave a remainder in `self` or in a queue."""
     names = frame.f_code.co_varnames[: frame.f_code.co_argcount + frame.f_code.co_kwonlyargcount]
     # An argument that the function has reassigned cannot be told from the caller's, so plain containers do not count.
-    objects = {name: each for name in names if type(each := frame.f_locals.get(name)).__module__ != "builtins"}
+    arguments = {name: frame.f_locals.get(name) for name in names}
+    objects = {name: value for name, value in arguments.items() if type(value).__module__ != "builtins"}
     return {ARGUMENTS + path.removeprefix("result"): "" for path in result_values(objects)}
 
 
 def _leaves(path: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
-    """Walk a value without running its code, and without reading a `WatchedReply`."""
+    """Yield the path and text of each leaf of a value, without running its code or triggering a `WatchedReply`."""
     if isinstance(value, str | bytes) and value[:1] in ("{", "[", b"{", b"["):
         with suppress(ValueError):  # the body of an HTTP response
             value = loads(value)

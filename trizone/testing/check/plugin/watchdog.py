@@ -1,4 +1,4 @@
-"""Stops a test that does not end under a fault."""
+"""Stops a test that does not end when `pytest --trizone-check` reruns it with a fault."""
 
 from __future__ import annotations
 
@@ -16,8 +16,9 @@ from trizone.cluster.system.processes import raise_in_thread
 from trizone.testing.check.plugin.call_sites import CallSites
 
 BUSY_TIMEOUT_S: Final = 3.0
+"""The CPU time that a rerun may take in addition to `SLOWDOWN_MAX` times the test's first run."""
 TIMEOUT_S: Final = 15.0
-"""Beyond `SLOWDOWN_MAX` times the test's first run. It allows three retries with a backoff of 2, 4 and 8 s."""
+"""The same for wall-clock time. It allows three retries with a backoff of 2, 4 and 8 s."""
 SLOWDOWN_MAX: Final = 4
 REPEAT_INTERVAL_S: Final = 1.0
 _TIMERS: Final = {signal.ITIMER_REAL: signal.SIGALRM, signal.ITIMER_VIRTUAL: signal.SIGVTALRM}
@@ -28,7 +29,7 @@ class StoppedError(Failed):
 
 
 class Watchdog:
-    """`has_fired` says whether it has stopped the latest block."""
+    """A time limit for the phases of a test. `has_fired` says whether it has stopped the latest block."""
 
     def __init__(self, sites: CallSites) -> None:
         self.has_fired = False
@@ -56,14 +57,19 @@ class Watchdog:
                 sys.settrace(tracer)
 
     def _fire(self, _number: int, frame: FrameType | None) -> None:
+        """Handle a timer's signal: raise StoppedError in the application's new threads, and then in this one."""
         self.has_fired = True
         for thread, top in sys._current_frames().items():
-            if thread != threading.get_ident() and self._sites.callers(top)[0] and thread not in self._older_threads:
+            if thread == threading.get_ident():
+                continue
+            application_frames, _ = self._sites.callers(top)
+            if application_frames and thread not in self._older_threads:
                 raise_in_thread(thread, StoppedError)
         # A loop may catch everything. The next line of its `except` block raises again, from outside the `try`.
-        for caller in self._sites.callers(frame)[0]:
+        application_frames, _ = self._sites.callers(frame)
+        for caller in application_frames:
             caller.frame.f_trace = _raise_at_line
-        sys.settrace(lambda *_: None)
+        sys.settrace(lambda *_: None)  # `f_trace` works only while a global tracer is set
         raise StoppedError
 
 

@@ -1,4 +1,8 @@
-"""Reads requests and replies into the `Exchange`s of a check. Pure."""
+"""Reads requests and replies into the `Exchange`s of a check. Pure.
+
+A check reruns an application's tests with faults, and compares the runs. An `Exchange` is its summary of one request
+and its reply. A `RequestMember` is one item, or one range of items, that a request reads or writes.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +25,15 @@ TEXT_MAX: Final = 40
 EXPRESSION_MAX: Final = 300
 _EXPRESSIONS: Final = ("KeyConditionExpression", "FilterExpression", "UpdateExpression", "ConditionExpression")
 _RANDOM_PART: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?=[a-f]*[0-9])[0-9a-f]{6,}")
+"""Matches a UUID or a hexadecimal id, which would differ between runs."""
 _LITERAL: Final = re.compile(r"'[^']*'|\b[0-9]+\b")
 _USES_OLD_VALUE: Final = re.compile(r"\bADD\b|[-+\[]|=\s*[^:\s]", re.IGNORECASE)
+"""Matches an update expression whose result may depend on the stored item."""
 _THROTTLING_CODES: Final = ("ThrottlingError", "ProvisionedThroughputExceeded", "RequestLimitExceeded")
 _CONDITION_ERROR: Final = re.compile(rb"ConditionalCheckFailed|DuplicateItem")
 
 KeyNames: TypeAlias = Mapping[str, Sequence[str]]
-"""By table, the names of its key attributes. The name of a global index, after "table/", has none."""
+"""By table, the names of its key attributes. Each global index has an empty entry under "table/index"."""
 
 
 def members_of(operation: str, content: bytes) -> tuple[dict[str, Any], list[RequestMember]]:
@@ -36,7 +42,8 @@ def members_of(operation: str, content: bytes) -> tuple[dict[str, Any], list[Req
     if spec is None or spec.members is None or operation == "SearchVectors":
         return {}, []
     try:
-        DYNAMODB.shapes[operation].validate(body := orjson.loads(content))
+        body = orjson.loads(content)
+        DYNAMODB.shapes[operation].validate(body)
         return body, spec.members(operation, body)
     except (ApiError, ValueError, LookupError, TypeError, AttributeError):  # the router explains what is wrong
         return {}, []
@@ -45,9 +52,11 @@ def members_of(operation: str, content: bytes) -> tuple[dict[str, Any], list[Req
 def exchange_of(
     operation: str, body: dict[str, Any], members: list[RequestMember], names: KeyNames, origin: Origin | None
 ) -> Exchange:
-    """Describe a request. Without an `origin`, its site is its shape."""
-    first, writes = members[0], any(each.writes for each in members)
-    table, expression = ", ".join(sorted({each.table for each in members})), _expression(body)
+    """Describe a request. Without an `origin`, its table, operation and expression stand in for its call site."""
+    first = members[0]
+    writes = any(each.writes for each in members)
+    table = ", ".join(sorted({each.table for each in members}))
+    expression = _expression(body)
     site: CallSite | None = CallSite(table=_RANDOM_PART.sub("*", table), operation=operation, expression=expression)
     if origin is not None:
         site = CallSite(origin.file, origin.line, origin.function, operation=operation) if origin.file else None
@@ -59,10 +68,10 @@ def exchange_of(
         operation,
         table,
         expression,
-        _digest(body | {"ClientRequestToken": None}),
-        [key_of(each, names) for each in members],
-        "page" if is_page else group,
-        writes,
+        digest=_digest(body | {"ClientRequestToken": None}),
+        keys=[key_of(each, names) for each in members],
+        group="page" if is_page else group,
+        writes=writes,
         is_idempotent=writes and _is_idempotent(operation, body),
         limit=body.get("Limit", 0),
         is_filtered=not body.keys().isdisjoint(("FilterExpression", "QueryFilter", "ScanFilter")),
@@ -76,7 +85,9 @@ def exchange_of(
 def key_of(member: RequestMember, names: KeyNames) -> str:
     """Return a text for the member's key, or for as much of its beginning as the member names."""
     parts = [member.table]
-    for name in () if f"{member.table}/{member.index_name}" in names else names.get(member.table, ()):
+    is_global_index = f"{member.table}/{member.index_name}" in names
+    key_names = () if is_global_index else names.get(member.table, ())
+    for name in key_names:
         try:
             parts.append(_digest(canonical_value(member.attributes[name])))
         except (KeyError, ApiError):
@@ -95,7 +106,7 @@ def consistent(operation: str, body: dict[str, Any]) -> dict[str, Any]:
 
 
 def note_reply(exchange: Exchange, status: int, content: bytes, names: KeyNames) -> None:
-    """Add what the reply says. Status 0 means that it was lost."""
+    """Record the reply in the exchange. Status 0 means that the reply was lost."""
     reply = orjson.loads(content) if content else {}
     if status != 200:
         exchange.error = reply.get("__type", "").rpartition("#")[2]
@@ -127,12 +138,14 @@ def values_of(item: Mapping[str, Any]) -> Values:
 
 
 def _leaves(prefix: str, members: Sequence[tuple[object, Any]]) -> Iterator[tuple[str, str]]:
+    """Yield the path and text of each scalar or set among these attribute values. Long texts are abbreviated."""
     for name, value in members:
         ((type_, content),) = value.items()
         if type_ == "L":
             yield f"{prefix}{name}.length", str(len(content))
-        if type_ in ("L", "M"):
-            yield from _leaves(f"{prefix}{name}.", sorted(content.items()) if type_ == "M" else [*enumerate(content)])
+            yield from _leaves(f"{prefix}{name}.", list(enumerate(content)))
+        elif type_ == "M":
+            yield from _leaves(f"{prefix}{name}.", sorted(content.items()))
         else:
             text = str(sorted(content) if isinstance(content, list) else content)
             yield f"{prefix}{name}", text if len(text) <= TEXT_MAX else f"{text[:20]}…{_digest(text)}"
@@ -148,11 +161,15 @@ def _expression(body: dict[str, Any]) -> str:
     parts = [f"index {body['IndexName']}"] if "IndexName" in body else []
     for each in (body, *actions, *body.get("Statements", ()), *body.get("TransactStatements", ())):
         parts += [_RANDOM_PART.sub("*", each[name]) for name in _EXPRESSIONS if name in each]
-        parts += [_LITERAL.sub("?", _RANDOM_PART.sub("*", each["Statement"]))] if "Statement" in each else []
-    return " ".join("; ".join(dict.fromkeys(parts))[:EXPRESSION_MAX].split())
+        if "Statement" in each:
+            statement = _RANDOM_PART.sub("*", each["Statement"])
+            parts.append(_LITERAL.sub("?", statement))
+    text = "; ".join(dict.fromkeys(parts))[:EXPRESSION_MAX]
+    return " ".join(text.split())
 
 
 def _is_idempotent(operation: str, body: dict[str, Any]) -> bool:
+    """Return whether repeating the write is sure to change neither its effect nor its reply."""
     if operation not in ("PutItem", "DeleteItem", "UpdateItem", "BatchWriteItem"):
         return False
     is_plain = body.keys().isdisjoint(("ConditionExpression", "Expected", "AttributeUpdates"))

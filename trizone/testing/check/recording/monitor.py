@@ -1,6 +1,8 @@
 """Stands between the test server's port and its clusters during a check: it records requests, and disturbs some.
 
-It disturbs a request by setting an ordinary fault just for it. See trizone/testing/check/__init__.py for the terms.
+A check reruns an application's tests in trials, each with a fault at one call site. The monitor records each request
+with its reply as an `Exchange`. It asks the trial's `Script` whether to disturb the request, which it does by setting
+an ordinary fault just for it.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ _log = logging.getLogger("trizone.single_process.monitor")  # its released name 
 
 
 class Monitor:
-    """Call `begin` before each run of the tests, and `end` after it.
+    """A recording proxy for the server's clusters. Call `begin` before each run of the tests, and `end` after it.
 
     For pytest, a request without an `Origin` is the test's own, and one with a port is relayed to that port.
     """
@@ -47,11 +49,12 @@ class Monitor:
     def __init__(self, *, is_for_pytest: bool) -> None:
         self._is_for_pytest = is_for_pytest
         self._tasks = Tasks()
-        self._clusters: dict[Tenant | int, ObservedCluster] = {}
+        self._clusters: dict[Tenant | int, ObservedCluster] = {}  # a test's own cluster is under its port
         self._clients: list[HttpClient] = []
         self._exchanges: list[Exchange] | None = None  # None between runs
-        self._scripts: dict[str, Script] = {}
-        self._reads_items = self._has_mappings = False
+        self._scripts: dict[str, Script] = {}  # by test
+        self._reads_items = False
+        self._has_mappings = False  # whether this run has used Lambda's event source mappings
         self._keys = 0
 
     def begin(self, plan: Plan, *, reads_items: bool) -> None:
@@ -60,12 +63,17 @@ class Monitor:
         If the monitor `reads_items` after writes, those reads could use up a test's own fault in its own cluster.
         """
         self._scripts = {test: Script(trial) for test, trial in plan.items() if trial is not None}
-        self._exchanges, self._reads_items, self._has_mappings, self._keys = [], reads_items, False, 0
+        self._exchanges = []
+        self._reads_items = reads_items
+        self._has_mappings = False
+        self._keys = 0
         self._clusters = {}
 
     async def end(self) -> list[Exchange]:
         """End the faults, and return the exchanges in the order of their replies."""
-        exchanges, self._exchanges, self._scripts = self._exchanges or [], None, {}
+        exchanges = self._exchanges or []
+        self._exchanges = None
+        self._scripts = {}
         for cluster in list(self._clusters.values()):
             await cluster.end_lasting(*cluster.lasting)
         while self._clients:
@@ -91,6 +99,7 @@ class Monitor:
             request.leave_intake()
 
     async def _answer(self, tenant: Tenant, request: HttpRequest) -> HttpResponse:
+        """Pass the request to its cluster. If it reads or writes items, record it and apply the trial's script."""
         origin = Origin() if self._is_for_pytest else None
         with suppress(KeyError, msgspec.DecodeError):
             origin = msgspec.json.decode(request.headers[ORIGIN_HEADER.encode()], type=Origin)
@@ -102,11 +111,13 @@ class Monitor:
         if operation in _TABLE_CHANGES:
             cluster.key_names = {}
         recorded = self._exchanges
-        is_observed = recorded is not None and not cluster.has_other_faults and self._keys < KEYS_MAX
-        body, members = members_of(operation, request.body) if is_observed and "Streams" not in service else ({}, [])
-        if recorded is None or not members or not await cluster.describe(each.table for each in members):
+        if recorded is None or cluster.has_other_faults or self._keys >= KEYS_MAX or "Streams" in service:
             return await cluster.send(request)
-        exchange, names = exchange_of(operation, body, members, cluster.key_names, origin), cluster.key_names
+        body, members = members_of(operation, request.body)
+        if not members or not await cluster.describe(each.table for each in members):
+            return await cluster.send(request)
+        names = cluster.key_names
+        exchange = exchange_of(operation, body, members, names, origin)
         if self._has_mappings and not self._is_for_pytest and not exchange.origin.test:
             exchange.origin = dataclasses.replace(exchange.origin, trigger="mapping")
         self._keys += len(members)
@@ -123,11 +134,16 @@ class Monitor:
         return answer
 
     def _cluster(self, tenant: Tenant, port: int) -> ObservedCluster:
-        if (cluster := self._clusters.get(port or tenant)) is None:
+        """Return the test's own cluster at `port`, or the tenant's if the port is 0."""
+        cluster = self._clusters.get(port or tenant)
+        if cluster is None:
             if port:
-                self._clients.append(client := HttpClient(f"http://127.0.0.1:{port}"))
-            send = partial(relay, client) if port else partial(send_to_tenant, tenant)
-            cluster = self._clusters[port or tenant] = ObservedCluster(send)
+                client = HttpClient(f"http://127.0.0.1:{port}")
+                self._clients.append(client)
+                cluster = ObservedCluster(partial(relay, client))
+            else:
+                cluster = ObservedCluster(partial(send_to_tenant, tenant))
+            self._clusters[port or tenant] = cluster
         return cluster
 
 
@@ -136,21 +152,24 @@ async def _disturbed(
 ) -> HttpResponse:
     """Serve the request as the step demands, and note in the exchange whether a fault has changed the answer."""
     if step.lasting is not None:
-        await cluster.end_lasting(*LAGS if step.lasting.kind in LAGS else ())
+        if step.lasting.kind in LAGS:
+            await cluster.end_lasting(*LAGS)
         if step.lasting.kind not in cluster.lasting:
             cluster.lasting[step.lasting.kind] = await cluster.add_fault(step.lasting)
     if step.fault is not None:
         id_ = await cluster.add_fault(step.fault)
         answer = await cluster.send(request)
-        exchange.fault = step.fault.kind if await cluster.clear_fault(id_) else ""
+        was_hit = await cluster.clear_fault(id_)
+        exchange.fault = step.fault.kind if was_hit else ""
         return answer
     if exchange.lag not in cluster.lasting:
         return await cluster.send(request)
-    # A lag is in effect, and is meant for one read. Others read past it if they can, and otherwise end it.
+    # A lag is in effect, and is meant for one read. Other reads become consistent if they can, and otherwise end it.
     if step.is_stale:
         answer = await cluster.send(request)
         await cluster.end_lasting(exchange.lag)
-        exchange.fault = exchange.lag if (await cluster.send(request)).body != answer.body else ""
+        fresh_answer = await cluster.send(request)
+        exchange.fault = exchange.lag if fresh_answer.body != answer.body else ""
         return answer
     if exchange.lag == "stale-index":
         await cluster.end_lasting(exchange.lag)

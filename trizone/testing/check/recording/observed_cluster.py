@@ -1,4 +1,8 @@
-"""A cluster behind the monitor of a check. The monitor reads it and sets faults through its public routes alone."""
+"""Lets the monitor of a check read a cluster's items and set its faults, through public routes alone.
+
+The monitor (`monitor.py`) records the requests of an application's tests, and injects faults into some. The cluster is
+either a tenant, which runs in the test server, or a `trizone.Cluster` that a test has started in its own process.
+"""
 
 from __future__ import annotations
 
@@ -25,14 +29,14 @@ Send: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponse]]
 
 
 async def send_to_tenant(tenant: Tenant, request: HttpRequest) -> HttpResponse:
-    """Have a cluster of this server answer."""
+    """Send the request to a cluster of this server, and return its response."""
     answer = asyncio.Future[HttpResponse]()
     tenant.handle(request, lambda response: None if answer.done() else answer.set_result(response))
     return await answer
 
 
 async def relay(client: HttpClient, request: HttpRequest) -> HttpResponse:
-    """Have a test's own `Cluster` answer. If that fails, the client's connection is closed."""
+    """Send the request to a test's own `Cluster`. If that fails, return NO_REPLY, which closes the connection."""
     headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in request.headers.items()}
     headers = {name: value for name, value in headers.items() if value.isascii() and value.isprintable()}
     headers.pop("content-length", None)
@@ -55,7 +59,7 @@ class ObservedCluster:
         self._running = 0
         self._is_idle = asyncio.Event()
         self.key_names: dict[str, list[str]] = {}
-        """As `KeyNames`."""
+        """By table, the names of its key attributes. Each global index has an empty entry under "table/index"."""
         self.lasting: dict[str, int] = {}
         """The ids of the faults that outlast a request, by kind."""
         self.has_other_faults = False
@@ -63,7 +67,10 @@ class ObservedCluster:
 
     @asynccontextmanager
     async def turn(self, *, is_alone: bool) -> AsyncIterator[None]:
-        """Admit a request. One that runs alone is sure to be the next request, which its fault strikes."""
+        """Hold a lock for one request: an exclusive one if it `is_alone`, and else a shared one.
+
+        A request with a fault runs alone, because the fault hits whichever request comes next.
+        """
         async with self._admission:
             if is_alone:
                 if self._running:
@@ -82,7 +89,9 @@ class ObservedCluster:
     async def describe(self, tables: Iterable[str]) -> bool:
         """Add the tables to `key_names`, and return whether all exist."""
         for name in set(tables).difference(self.key_names):
-            if (table := (await self._call("DescribeTable", {"TableName": name})).get("Table")) is None:
+            reply = await self._call("DescribeTable", {"TableName": name})
+            table = reply.get("Table")
+            if table is None:
                 return False
             self.key_names[name] = [each["AttributeName"] for each in table["KeySchema"]]
             self.key_names |= {f"{name}/{each['IndexName']}": [] for each in table.get("GlobalSecondaryIndexes", ())}
@@ -101,7 +110,8 @@ class ObservedCluster:
 
     async def add_fault(self, fault: Fault) -> int:
         """Set a fault, and return its id, or 0 if the cluster refuses it."""
-        return next((each.id for each in await self._faults(b"PUT", "", msgspec.json.encode(fault))), 0)
+        statuses = await self._faults(b"PUT", "", msgspec.json.encode(fault))
+        return statuses[0].id if statuses else 0
 
     async def clear_fault(self, id_: int) -> bool:
         """End a fault, and return whether it has affected a request."""

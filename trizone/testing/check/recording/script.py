@@ -1,4 +1,8 @@
-"""Decides which requests of a trial get which fault. Pure."""
+"""Decides which requests of a trial get which fault. Pure.
+
+A trial reruns a test with a fault in one request of one call site, the target. The requests that continue or repeat
+the target may get a fault too. `monitor.py` carries out these decisions.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +12,7 @@ from trizone.cluster.faults.model import Fault
 from trizone.testing.check.model import PAGE_REPEATS_MAX, Exchange, Trial
 
 LAG_S: Final = 3_600.0
+"""Longer than a test, so that reads stay stale until the monitor ends the fault."""
 
 
 class Step(NamedTuple):
@@ -19,34 +24,43 @@ class Step(NamedTuple):
 
 
 class Script:
-    """Follows one test's requests. Call `step` before each, and `answered` after it.
+    """The state of one trial. Call `step` before each request of its test, and `answered` after it.
 
-    A batch is processed one item at a time, for `Trial.repeats` requests. A page is cut twice, once in each way, and
-    wherever the second request comes from. That shows code which retries once, or stops at an empty page.
+    A batch is processed one item at a time, for `Trial.repeats` requests. Two successive pages are cut, one short and
+    one empty, whichever site asks for the second. That exposes code which retries once, or stops at an empty page.
     """
 
     def __init__(self, trial: Trial) -> None:
         self._trial = trial
-        self._occurrences = self._writes = self._hits = 0
+        self._occurrences = 0  # requests from the trial's site
+        self._writes = 0  # writes of the application
+        self._hits = 0  # replies that the fault has changed
         self._first: Exchange | None = None  # the first exchange that the fault has changed
-        self._left: set[str] = set()
-        self._second_page = ""
+        self._left: set[str] = set()  # the keys that the latest disturbed batch has left unprocessed
+        self._second_page = ""  # the start key of the page after a disturbed first page
 
     def step(self, exchange: Exchange) -> Step:
         """Return what to do for the request."""
-        trial, is_application = self._trial, exchange.site is not None
+        trial = self._trial
+        is_application = exchange.site is not None
         is_target = exchange.site == trial.site and self._occurrences == trial.occurrence
-        is_hidden = is_application and exchange.writes and self._writes == trial.hidden_write
-        self._occurrences += exchange.site == trial.site
-        self._writes += is_application and exchange.writes
+        begins_lag = is_application and exchange.writes and self._writes == trial.hidden_write
+        if exchange.site == trial.site:
+            self._occurrences += 1
+        if is_application and exchange.writes:
+            self._writes += 1
         if trial.kind == "duplicate-batch":
             exchange.fault = trial.fault if is_target else ""
             return Step(lasting=Fault(trial.fault))
         if trial.kind == "stale-read":
-            return Step(lasting=Fault(trial.fault, lag=LAG_S) if is_hidden else None, is_stale=is_target)
-        kind = trial.fault if is_target else self._continued(exchange) if is_application else ""
-        items = len(exchange.keys) - 1 if kind == "unprocessed" else None
-        return Step(Fault(kind, operation=exchange.operation, items=items, next=1) if kind and items != 0 else None)
+            return Step(lasting=Fault(trial.fault, lag=LAG_S) if begins_lag else None, is_stale=is_target)
+        if not is_application:
+            return Step()
+        kind = trial.fault if is_target else self._continued(exchange)
+        unprocessed_items = len(exchange.keys) - 1 if kind == "unprocessed" else None
+        if not kind or unprocessed_items == 0:
+            return Step()
+        return Step(Fault(kind, operation=exchange.operation, items=unprocessed_items, next=1))
 
     def answered(self, exchange: Exchange) -> None:
         """Note what the request has left to do."""
@@ -57,7 +71,7 @@ class Script:
             self._second_page = "" if exchange.start else exchange.next
 
     def _continued(self, exchange: Exchange) -> str:
-        """Return the fault for a request that takes up, or repeats, a disturbed one."""
+        """Return the fault for a request that continues or repeats a disturbed one, and "" for any other."""
         trial = self._trial
         if trial.kind == "unprocessed":
             is_alike = exchange.site == trial.site or self._left.issuperset(exchange.keys)
