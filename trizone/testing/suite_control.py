@@ -1,4 +1,9 @@
-"""Serves one test suite, which controls the server over a private socket: see `trizone.testing.redirect.child`."""
+"""Runs the test server for one Python test suite, which controls it over a private socket.
+
+`trizone.testing.redirect.child` starts this process, and sends commands as lines of JSON. Each names a method of
+`_SuiteCommands`. The server has one cluster, a tenant, for each account and region. A seed is a file or folder with
+initial tables, "the mock" is the suite's moto, and a check reruns the tests with faults (`trizone.testing.check`).
+"""
 
 from __future__ import annotations
 
@@ -42,7 +47,7 @@ if TYPE_CHECKING:
     from trizone.testing.server.mock_tables import MockTables
 
 NEVER_SECONDS: Final = 10**9
-"""Suites freeze time in the past, so their items would expire at once."""
+"""The interval of TTL sweeps. Suites freeze time in the past, so their items would expire at once."""
 LATEST_MAX: Final = 10
 COMMAND_BYTES_MAX: Final = 16 << 20
 SHOWN_BYTES: Final = 600
@@ -57,7 +62,10 @@ _TABLE_ID: Final = re.compile(rb'"TableId":"([^"]+)"')
 async def serve_suite(port: socket.socket, control: socket.socket, *, strict: str) -> None:
     """Serve until the suite closes `control`. `strict` is the text of that setting."""
     options = ServerOptions(
-        region_in(os.environ), "regions", moto_account(), {"ttl_sweep_interval": str(NEVER_SECONDS), "strict": strict}
+        region=region_in(os.environ),
+        isolates="regions",
+        default_key=moto_account(),
+        settings={"ttl_sweep_interval": str(NEVER_SECONDS), "strict": strict},
     )
     prepare_process(options)
     front = Front(options)
@@ -66,7 +74,8 @@ async def serve_suite(port: socket.socket, control: socket.socket, *, strict: st
     async with front.serving(port):
         with closing(writer), suppress(ConnectionError):
             while line := await reader.readline():
-                number, options.default_key, name, arguments = json.loads(line)  # orjson refuses surrogates
+                number, account, name, arguments = json.loads(line)  # orjson refuses surrogates
+                options.default_key = account
                 try:
                     reply = number, await getattr(commands, name)(**arguments), ""
                 except ApiError as error:
@@ -84,6 +93,8 @@ def _load_seed(seed: str, client: RouterClient) -> None:
 
 
 class _SuiteCommands:
+    """The commands that the suite may send. Their arguments and results are JSON values."""
+
     def __init__(self, front: Front, endpoint: Endpoint) -> None:
         self._endpoint = endpoint
         self._front = front
@@ -96,6 +107,7 @@ class _SuiteCommands:
         front.on_answer = self._note
 
     def _note(self, owner: Owner, request: HttpRequest, answer: HttpResponse) -> None:
+        """Keep a line about the request for `take_latest`, and remember a table that it has created under the mock."""
         operation = request.headers[b"x-amz-target"].partition(b".")[2]
         outcome = b"ok" if answer.status == 200 else answer.body[:SHOWN_BYTES] or b"no reply"
         self._latest.append(b"%b %b %b -> %b" % (owner.region.encode(), operation, request.body[:SHOWN_BYTES], outcome))
@@ -115,19 +127,20 @@ class _SuiteCommands:
         self._front.pass_on = self._monitor.handle
 
     async def begin_recording(self, trial: object, reads_items: bool) -> None:
-        """As `Monitor.begin`, for one test."""
+        """Start to record one test's requests, and to inject the fault of `trial` if there is one."""
         from trizone.testing.check.model import Trial  # late, so that a run without a check starts sooner
 
         if self._monitor is not None:
             self._monitor.begin({"": msgspec.convert(trial, Trial) if trial else None}, reads_items=reads_items)
 
     async def end_recording(self) -> object:
-        """As `Monitor.end`."""
+        """Stop recording, and return the test's requests with their replies."""
         return msgspec.to_builtins(await self._monitor.end()) if self._monitor is not None else []
 
     async def reset(self, scope: ResetScope, seed: str, in_place: bool) -> None:
         """Delete the tables of this scope, and renew the seed's. Faults survive a reset `in_place`."""
-        prepare, spared = partial(_load_seed, seed) if seed else None, []
+        prepare = partial(_load_seed, seed) if seed else None
+        spared = []  # the clusters that only lose some tables
         for tenant, tables in await self._tables():
             ids = set(tables.values())
             kept = {"all": set(), "test": self._before_test, "check": self._before_check, "seed": ids}
@@ -141,17 +154,21 @@ class _SuiteCommands:
         await self._tenants.reset("", prepare, spared)
 
     async def check_seed(self, seed: str) -> None:
-        """Load it into a spare cluster, so that a bad file is not taken for an error of the application."""
-        owner, prepare = Owner("", self._tenants.options.region), partial(_load_seed, seed)
-        trial = Tenant(owner, self._tenants.options, AdvancingClock(), prepare, self._tenants.replies)
+        """Load the seed into a spare cluster, so that a bad file is not taken for an error of the application."""
+        owner = Owner("", self._tenants.options.region)
+        prepare = partial(_load_seed, seed)
+        spare = Tenant(owner, self._tenants.options, AdvancingClock(), prepare, self._tenants.replies)
         try:
-            await trial.services()
+            await spare.services()
         finally:
-            await trial.close()
+            await spare.close()
 
     async def _tables(self) -> list[tuple[Tenant, dict[str, str]]]:
+        """Return each cluster in use, with its TableIds by name."""
         found = []
-        for tenant in (each for each in self._tenants if not each.is_idle):
+        for tenant in self._tenants:
+            if tenant.is_idle:
+                continue
             with suppress(ApiError):  # its seed has failed
                 found.append((tenant, await tenant.tables()))
         return found
@@ -172,12 +189,14 @@ class _SuiteCommands:
         return MockTables()
 
     async def buckets_folder(self, region: str) -> str:
-        """The folder in which each of the region's buckets is a folder."""
-        return str((await self._tenants.of(Owner("", region)).services()).buckets_folder)
+        """Return the folder that has a subfolder for each of the region's buckets."""
+        services = await self._tenants.of(Owner("", region)).services()
+        return str(services.buckets_folder)
 
     async def wait_for_transfers(self, region: str) -> bool:
         """Wait until the region's imports, exports and bulk puts have ended. Return False if that takes too long."""
-        catalog = (await self._tenants.of(Owner("", region)).services()).router.catalog
+        services = await self._tenants.of(Owner("", region)).services()
+        catalog = services.router.catalog
         for _ in range(round(TRANSFER_WAIT_S / POLL_S)):
             if not any(job.running and job.kind in _TRANSFERS for job in JOBS.all(catalog.topology.records).values()):
                 return True
@@ -188,7 +207,7 @@ class _SuiteCommands:
         return await self._tenants.advance_clock("", seconds)
 
     async def regions(self, table: str) -> list[str]:
-        """The regions in use, or those with this table."""
+        """Return the regions in use, or those with this table."""
         return [each.owner.region for each, tables in await self._tables() if not table or table in tables]
 
     async def add_fault(self, region: str, fault: str) -> int:
@@ -197,7 +216,7 @@ class _SuiteCommands:
         return await self._ask(region, lambda router: router.add_fault(kind, **options))
 
     async def faults(self, region: str, method: str, id_: int | None) -> list[dict[str, Any]]:
-        """GET or DELETE one of the region's faults or all. The statuses have all their members."""
+        """GET or DELETE one of the region's faults or all. Return their statuses, with default values included."""
         statuses = await self._ask(region, lambda router: router.faults(method, id_))
         return [asdict(each) | {"fault": asdict(each.fault)} for each in statuses]
 
@@ -212,7 +231,8 @@ class _SuiteCommands:
         unhit = []
         for tenant in self._tenants:
             with suppress(ApiError):
-                statuses = await (await tenant.services()).faults.forget_all()
+                services = await tenant.services()
+                statuses = await services.faults.forget_all()
                 unhit += [str(each.fault) for each in statuses if each.fault.kind in REQUEST_KINDS and not each.hits]
         return unhit
 
@@ -223,7 +243,7 @@ class _SuiteCommands:
         return self._front.refused.lines
 
     async def take_latest(self) -> list[str]:
-        """The last requests since the previous call."""
+        """Return the last requests since the previous call."""
         lines = [line.decode(errors="replace") for line in self._latest]
         self._latest.clear()
         return lines

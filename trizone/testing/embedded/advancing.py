@@ -1,4 +1,8 @@
-"""Advances the clock of services that share a process, and does at once what falls due."""
+"""Advances the clock of services that share a process, and does at once what falls due.
+
+Tests use this to see items expire and streams get trimmed without waiting. In the helpers, `outcome` ends the message
+of a TimeoutError: it tells the user whether the clock has moved.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +19,13 @@ from trizone.testing.embedded.services import PAUSE_S, Services
 
 ADVANCE_SECONDS_MAX: Final = 50 * 365 * 86_400
 LEADER_SECONDS: Final = 10.0
+"""How long to wait for a partition's leader, or for the zones to agree on the time."""
 OTHERS_SECONDS: Final = 3.0
 """How long followers, indexes, regions and transactions may make no progress. A fault may be holding them up."""
 
 
 async def advance_clock(clock: AdvancingClock, regions: Sequence[Services], seconds: float) -> None:
-    """Return once expired items are deleted and streams are trimmed.
+    """Move the clock forward, and return once expired items are deleted and streams are trimmed.
 
     Raises ValueError for a wrong number, and TimeoutError while a partition has no leader or the zones disagree.
     """
@@ -32,8 +37,9 @@ async def advance_clock(clock: AdvancingClock, regions: Sequence[Services], seco
     for node, hosted in await _settled(regions, outcome, others_seconds=0):
         node.feeds.loop.expire(hosted)
     while leaders := await _settled(regions, outcome, others_seconds=0):
-        unsealed = [(node, hosted) for node, hosted in leaders if hosted.partition.split is None]
-        if not any([await node.upkeep.expiry.sweep(hosted, spares=False) for node, hosted in unsealed]):
+        not_splitting = [(node, hosted) for node, hosted in leaders if hosted.partition.split is None]
+        swept = [await node.upkeep.expiry.sweep(hosted, spares=False) for node, hosted in not_splitting]
+        if not any(swept):
             break
         await asyncio.sleep(PAUSE_S)
     for services in regions:
@@ -55,12 +61,17 @@ async def _await_agreed_time(nodes: Sequence[StorageNode], outcome: str) -> None
 async def _settled(
     regions: Sequence[Services], outcome: str, others_seconds: float = OTHERS_SECONDS
 ) -> list[tuple[StorageNode, HostedReplica]]:
-    """The leaders, once they have applied their present entries and passed them on. Later writes are not awaited."""
-    leaders, now = [], asyncio.get_running_loop().time
+    """Return the leaders of all partitions, once they have applied their present entries and passed them on.
+
+    Later writes are not awaited. The wait for passing them on ends after `others_seconds` without progress.
+    """
+    leaders = []
+    now = asyncio.get_running_loop().time
     others_deadline = now() + others_seconds
     for services in regions:
         topology = services.router.catalog.topology
-        for table in sorted((each.table for each in topology.tables.values()), key=lambda each: bool(each.index_of)):
+        tables = [each.table for each in topology.tables.values()]
+        for table in sorted(tables, key=lambda each: bool(each.index_of)):  # indexes after the tables that feed them
             for partition in (*topology.sealed_partitions_of(table.id), *topology.partitions_of(table.id)):
                 try:
                     async with asyncio.timeout(LEADER_SECONDS):
@@ -69,9 +80,10 @@ async def _settled(
                     raise TimeoutError(f"A partition of {table.name} has no leader, so {outcome}.") from None
                 if leader is not None:
                     leaders.append(leader)
-                    position = leader[1].partition.applied.position
+                    node, hosted = leader
+                    position = hosted.partition.applied.position
                     while now() < others_deadline:
-                        if _is_passed_on(services, *leader, position):
+                        if _is_passed_on(services, node, hosted, position):
                             others_deadline = now() + others_seconds
                             break
                         await asyncio.sleep(PAUSE_S)
@@ -80,16 +92,19 @@ async def _settled(
 
 
 async def _leader(services: Services, partition: int) -> tuple[StorageNode, HostedReplica] | None:
-    """The replica that leads, once it has the newest schema and has applied its log. None if it is gone or locked."""
-    ends: dict[HostedReplica, int] = {}
-    while record := (topology := services.router.catalog.topology).partition(partition):
-        table = topology.table(record.table)
+    """Return the leader, once it has the newest schema and has applied its log. None if it is gone or locked."""
+    ends: dict[HostedReplica, int] = {}  # where each replica's log ended when it was first seen to lead
+    while record := services.router.catalog.topology.partition(partition):
+        table = services.router.catalog.topology.table(record.table)
         for node in services.running_nodes:
             if (hosted := node.registry.find_or_open(partition)) is None:
                 continue
             if table is None or hosted.locked:
                 return None
-            if hosted.serving and hosted.may_read() and (schema := hosted.partition.applied_schema):
+            if hosted.serving and hosted.may_read():
+                schema = hosted.partition.applied_schema
+                if not schema:
+                    continue
                 end = ends.setdefault(hosted, hosted.replica.last_position)
                 has_schema = hosted.partition.split is not None or schema.schema_version >= table.schema_version
                 if has_schema and hosted.partition.applied.position >= end:
@@ -99,16 +114,17 @@ async def _leader(services: Services, partition: int) -> tuple[StorageNode, Host
 
 
 def _is_passed_on(services: Services, node: StorageNode, leader: HostedReplica, position: int) -> bool:
-    """Whether followers, indexes and other regions have the entries up to `position`. It also hurries them."""
+    """Drive followers, indexes and other regions on, and return whether they have the entries up to `position`."""
     if leader.dropped or node not in services.running_nodes:
         return True
     node.feeds.loop.tick(leader)
-    replicas = [hosted for each in services.running_nodes if (hosted := each.hosted(leader.partition_id))]
+    on_each_node = [each.hosted(leader.partition_id) for each in services.running_nodes]
+    replicas = [hosted for hosted in on_each_node if hosted]
     for hosted in replicas:
         hosted.applying.flush()
     readers = [each for each in leader.partition.readers.all if each.kind in (INDEX, REGION)]
-    return not (
-        (leader.partition.marks and leader.owns_keys)
-        or any(hosted.partition.applied.position < position for hosted in replicas)
-        or any(each.position < position and has_change(leader.store, each.position, position) for each in readers)
-    )
+    if leader.partition.marks and leader.owns_keys:
+        return False  # a transaction is unfinished
+    if any(hosted.partition.applied.position < position for hosted in replicas):
+        return False
+    return not any(each.position < position and has_change(leader.store, each.position, position) for each in readers)

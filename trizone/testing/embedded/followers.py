@@ -1,4 +1,9 @@
-"""Hurries the followers of lazy partitions into their Raft groups, in a cluster whose services share a process."""
+"""Adds the followers of lazy partitions to their Raft groups, in a cluster whose services share a process.
+
+A lazy partition starts with a single replica, which makes a test's tables cheap. It gets its two followers when a test
+needs them, as before a node's failure. This module drives those membership changes without waiting for timers. Services
+are passed as functions, because a restart replaces them.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +24,10 @@ _Nodes: TypeAlias = Callable[[], Sequence[StorageNode]]
 
 
 async def add_all_followers(admin: Callable[[], AutoAdmin], nodes: _Nodes, *, for_good: bool) -> None:
-    """Return once every partition that began lazy survives the loss of any node. Raises ApiError if that stalls."""
+    """Add followers until every partition that began lazy survives the loss of any node.
+
+    With `for_good`, later partitions start with all their replicas. Raises ApiError if the work stalls.
+    """
     waiting = await admin().list_begun_lazy(for_good=for_good)
     for start in range(0, len(waiting), BATCH_SIZE):
         batch = waiting[start : start + BATCH_SIZE]
@@ -30,7 +38,7 @@ async def add_all_followers(admin: Callable[[], AutoAdmin], nodes: _Nodes, *, fo
 
 
 async def _await_drops(topology: Topology, nodes: _Nodes) -> None:
-    """Wait until the replicas of deleted lazy partitions are gone. No order would repeat their drop after a kill."""
+    """Wait until the replicas of deleted lazy partitions are gone. Nothing would drop them after a node's kill."""
     now = asyncio.get_running_loop().time
     deadline = now() + STALL_TIMEOUT_S
     while late := [node.settings.name for node in nodes() if _has_drops_left(node, topology)]:
@@ -45,21 +53,28 @@ def _has_drops_left(node: StorageNode, topology: Topology) -> bool:
 
 
 async def _await_followers(waiting: list[int], topology: Callable[[], Topology], nodes: _Nodes) -> None:
+    """Drive these partitions until all their replicas vote. Each one that finishes extends the deadline."""
     now = asyncio.get_running_loop().time
     deadline = now() + STALL_TIMEOUT_S
-    while left := [each.id for each in filter(None, map(topology().partition, waiting)) if not _advance(each, nodes())]:
+    while True:
+        partitions = map(topology().partition, waiting)  # None for one that was deleted
+        left = [partition.id for partition in partitions if partition and not _advance(partition, nodes())]
+        if not left:
+            return
         if len(left) < len(waiting):
-            waiting, deadline = left, now() + STALL_TIMEOUT_S
+            waiting = left
+            deadline = now() + STALL_TIMEOUT_S
         elif now() > deadline:
             raise unavailable(f"Partition {left[0]} could not be copied to all three storage nodes")
         await asyncio.sleep(POLL_INTERVAL_S)
 
 
 def _advance(partition: Partition, nodes: Sequence[StorageNode]) -> bool:
-    """Take the next step without waiting for the nodes' timers. Return whether all replicas vote, and know it."""
+    """Take the next step of the partition's membership change. Return whether all replicas vote, and know it."""
     if partition.state is not PartitionState.ACTIVE:
         return True
-    voting, is_led = 0, False
+    voting = 0
+    is_led = False
     for node in nodes:
         if (hosted := node.hosted(partition.id)) is None:
             continue
@@ -69,5 +84,6 @@ def _advance(partition: Partition, nodes: Sequence[StorageNode]) -> bool:
             node.elections.beat_soon()
             is_led |= hosted.holds_lease()
         membership = hosted.replica.committed_membership
-        voting += len(membership.voters) == len(partition.replicas) and not membership.old_voters
+        if len(membership.voters) == len(partition.replicas) and not membership.old_voters:
+            voting += 1
     return is_led and voting == len(partition.replicas)

@@ -1,4 +1,8 @@
-"""All services of a small cluster on one event loop, over in-memory transports."""
+"""Runs all services of a small cluster on one event loop, over in-memory transports.
+
+`trizone.Cluster` and the test server are built on this. Auto-admin is the service that places partitions. With lazy
+partitions, each starts with one replica, and gets its followers only when a test needs them (`followers.py`).
+"""
 
 from __future__ import annotations
 
@@ -48,6 +52,7 @@ if TYPE_CHECKING:
 
 PAUSE_S = 0.002
 CATALOG_S = 3.0
+"""How long to wait until the storage nodes have seen a change of the catalog."""
 CLEARS_MAX = 200
 """After this many resets in place a new cluster starts, which frees the logs of the deleted tables."""
 RESTART_S = 0.5
@@ -86,13 +91,14 @@ class Services:
         lazy_partitions: bool = False,
         **node_settings: Any,
     ) -> None:
-        """`node_settings` and `router_settings` override defaults. `auto_admins` is 1 or 3.
+        """Configure the cluster. `node_settings` and `router_settings` override defaults. `auto_admins` is 1 or 3.
 
         Clusters of several regions share a `network`, and each starts a replicator with the settings in `replicator`,
         mainly `peers`. `credentials` are an admin's access key and secret; with them, requests must be signed.
         `lazy_partitions` has no effect with several regions or auto-admins, or if index reads wait less than usual.
         """
-        is_simple = replicator is None and auto_admins == 1 and "index_wait_seconds" not in (router_settings or {})
+        router_settings = router_settings or {}
+        is_simple = replicator is None and auto_admins == 1 and "index_wait_seconds" not in router_settings
         self._is_lazy = lazy_partitions and is_simple
         self._clears = 0
         self._adding_followers = asyncio.Lock()
@@ -100,12 +106,12 @@ class Services:
         self._folder = folder
         self.buckets_folder = (folder / "archive" / BUCKETS).absolute()
         """Has the buckets, unless the settings name another archive or an S3 endpoint."""
-        of_keys = {name: value for name, value in (router_settings or {}).items() if name in KEY_SETTINGS}
-        self.node_settings: dict[str, Any] = {"log_segment_bytes": SEGMENT_BYTES, **of_keys, **node_settings}
-        named = {name: value for name, value in (router_settings or {}).items() if name.startswith(("archive", "s3_"))}
-        self._storage_settings: dict[str, Any] = {"archive": (folder / "archive").absolute().as_uri(), **named}
-        self._admin_settings = {**self._storage_settings, **of_keys, **(admin_settings or {})}
-        self._router_settings = router_settings or {}
+        encryption = {name: value for name, value in router_settings.items() if name in KEY_SETTINGS}
+        self.node_settings: dict[str, Any] = {"log_segment_bytes": SEGMENT_BYTES, **encryption, **node_settings}
+        storage = {name: value for name, value in router_settings.items() if name.startswith(("archive", "s3_"))}
+        self._storage_settings: dict[str, Any] = {"archive": (folder / "archive").absolute().as_uri(), **storage}
+        self._admin_settings = {**self._storage_settings, **encryption, **(admin_settings or {})}
+        self._router_settings = router_settings
         self._running: dict[str, AsyncExitStack] = {}  # by node name; closing a stack kills its node
         self._replicator_settings = replicator
         self._known_keys = [KnownKey(User("user", 0.0, admin=True), *credentials)] if credentials else []
@@ -161,13 +167,15 @@ class Services:
         """Empty an idle cluster that has served only small tables. Return False if it must be replaced instead."""
         self._clears += 1
         is_idle = self._is_lazy and self.faults.is_unused and not self.router.executor.outstanding
-        if not (is_idle and self._clears <= CLEARS_MAX and self.auto_admin.serving and await self.auto_admin.clear()):
+        if not (is_idle and self._clears <= CLEARS_MAX and self.auto_admin.serving):
+            return False
+        if not await self.auto_admin.clear():
             return False
         return await self.router.catalog.wait_for(*self.auto_admin.topology.at)
 
     async def kill(self, name: str) -> None:
         """Stop a storage node without a handover or a clean shutdown, unless it is down. Raises ValueError."""
-        self._index_of(name)
+        self._index_of(name)  # checks the name
         if (stack := self._running.pop(name, None)) is not None:
             await stack.aclose()
 
@@ -178,7 +186,7 @@ class Services:
         self.nodes[index] = await self._start_node(self.nodes[index].settings.zone, self.nodes[index].address)
 
     async def split(self, table: str, at: object = None, *, partition: int = 0) -> tuple[int, int]:
-        """As `Cluster.split`."""
+        """Split a partition of the table, and return the ids of its two halves. See `Cluster.split`."""
         async with self._admin_connection() as admin:
             job = await follow_job(admin.run, await admin.run(SplitPartition(table, at, partition)))
         detail = job.details(SplitDetail)
@@ -188,7 +196,7 @@ class Services:
         return detail.left, detail.right
 
     async def set_throttling(self, table: str, switch: Literal["on", "off", "default"]) -> None:
-        """As `Cluster.set_throttling`."""
+        """Switch the table's throttling, and wait until the router and the running nodes know it."""
         async with self._admin_connection() as admin:
             await admin.run(ThrottleTable(table, switch))
             changed_at = (await admin.topology()).at
@@ -201,27 +209,31 @@ class Services:
 
     @asynccontextmanager
     async def _admin_connection(self) -> AsyncIterator[AdminConnection]:
-        """An ApiError in the block becomes a ValueError, or a CommandError if auto-admin is unavailable."""
+        """Connect to auto-admin. An ApiError in the block becomes ValueError, or CommandError if it is unavailable."""
         async with AsyncExitStack() as stack:
             try:
                 await self.add_followers()
                 admin = AdminClient(self._transport(stack), self._admin_addresses)
                 yield AdminConnection(admin, Topology(self._cluster_id), SystemRandom())
             except ApiError as error:
-                raise (
-                    CommandError(error.message, code=1) if error.status == 503 else ValueError(error.message)
-                ) from None
+                if error.status == 503:
+                    raise CommandError(error.message, code=1) from None
+                raise ValueError(error.message) from None
 
     async def add_router(self, **settings: Any) -> Router:
         """Start another router, on a port of its own."""
         return await self._start_router(self._stack, settings)
 
     async def _supervise(self, nodes: StoppedNodes) -> None:
-        """Follow the faults. A frozen node keeps running here, while the transports hold all its messages."""
-        before, self._killed = self._killed, nodes.killed
+        """Kill and restart nodes as the faults demand. A frozen node runs on, while transports hold its messages."""
+        before = self._killed
+        self._killed = nodes.killed
         async with self._turn:
             for name in sorted(before ^ nodes.killed):
-                await (self.restart(name) if name in before else self.kill(name))
+                if name in before:
+                    await self.restart(name)
+                else:
+                    await self.kill(name)
 
     async def _restart_if_it_fails(self, name: str, running: asyncio.Task[Exception | None]) -> None:
         await asyncio.wait([running])
@@ -270,9 +282,11 @@ class Services:
             peers=tuple(other for other in self._admin_addresses if other != address),
             **{"ephemeral": True, **self._admin_settings},
         )
-        transport, executor = self._transport(stack), InlineExecutor()
+        transport = self._transport(stack)
+        executor = InlineExecutor()
         make = partial(AutoAdmin, settings, MemoryState(), transport, executor, AgreedClock(self._clock), self._random)
-        members, index = self.auto_admins, len(self.auto_admins)
+        members = self.auto_admins
+        index = len(members)  # a restart replaces the member at this index
         members.append(make(lazy_partitions=self._is_lazy))
         stack.push_async_callback(lambda: members[index].stop())
         await members[index].start(self.faults.handlers)
@@ -313,7 +327,8 @@ class Services:
             auto_admins=self._admin_addresses,
             **self.node_settings,
         )
-        disk, faults = UnsyncedDisk(), FaultAgent(settings, self._transport(stack))
+        disk = UnsyncedDisk()
+        faults = FaultAgent(settings, self._transport(stack))
         clock = AgreedClock(self._clock)
         sync_delay = SyncDelay(clock, is_allowed=True)
         if (ring := key_ring_of(settings, clock, self._random)) is not None:
@@ -365,7 +380,7 @@ class Services:
         return router
 
     def _regions(self) -> tuple[str, ...]:
-        """The names of all regions."""
+        """Return the names of all regions, or none without a replicator."""
         if self._replicator_settings is None:
             return ()
         peers = self._replicator_settings.get("peers", ())
@@ -392,7 +407,7 @@ class Services:
 
 
 def _admin_addresses(cluster_id: str, count: int) -> tuple[str, ...]:
-    """In memory a host may have any name."""
+    """Return an address for each member of auto-admin. In memory a host may have any name."""
     return tuple(f"auto-admin-{number}.{cluster_id}:7000" for number in range(1, count + 1))
 
 

@@ -14,10 +14,11 @@ WARNING: Final = "tables with null capacities were created on demand. DynamoDB w
 
 
 def on_demand_if_null(body: bytes | str) -> bytes | None:
-    """The request for an on-demand table, if the table or an index has a null capacity."""
+    """Return the request rewritten for an on-demand table, or None unless the table or an index has a null capacity."""
     with suppress(ValueError, TypeError, AttributeError):  # the server explains what else is wrong
         table = loads(body)
-        removed = [each.pop("ProvisionedThroughput", {}) for each in (table, *table.get("GlobalSecondaryIndexes", ()))]
+        table_and_indexes = [table, *table.get("GlobalSecondaryIndexes", ())]
+        removed = [each.pop("ProvisionedThroughput", {}) for each in table_and_indexes]
         if any(None in each.values() for each in removed):
             return dumps(table | {"BillingMode": "PAY_PER_REQUEST"}).encode()
     return None

@@ -1,4 +1,4 @@
-"""The test server as a child of the test run.
+"""Runs the test server as a child process of a Python test run, and sends it commands (see `suite_control.py`).
 
 The parent opens the port, so requests can queue while the child starts. Commands are lines of JSON on a socket pair:
 they may name files, which no HTTP route accepts. The child ends when that socket closes, or when its parent dies.
@@ -25,15 +25,17 @@ STOP_S: Final = 10.0
 MOCKED_HEADER: Final = "x-trizone-mocked"
 """Marks a request whose new table ends with the suite's mock."""
 ResetScope: TypeAlias = Literal["all", "mock", "test", "check", "seed"]
+"""Which tables a reset deletes: all, those created under moto's mock, those created since the test or the check began,
+or only the initial tables from the seed."""
 
 
 def moto_account() -> str:
-    """The account id that moto would put into ARNs now."""
+    """Return the account id that moto would put into ARNs now."""
     return os.environ.get("MOTO_ACCOUNT_ID") or "123456789012"
 
 
 class ServerProcess:
-    """Starts the child without waiting for it."""
+    """The test server's process. The constructor starts it without waiting for it."""
 
     outside: ClassVar[tuple[str, str] | None] = None
     """The Python and the PYTHONPATH of Trizone's installation, if that is not in this process's environment."""
@@ -50,10 +52,12 @@ class ServerProcess:
             port = listening.getsockname()[1]
             descriptors = listening.fileno(), theirs.fileno()
             python, python_path = self.outside or (sys.executable, import_path())
+            # The suite's settings for coverage and warnings are not meant for the server.
             left_out = ("COV", "PYTHONHOME", "PYTHONW") if self.outside else ("COV", "PYTHONW")
             inherited = {name: value for name, value in os.environ.items() if not name.startswith(left_out)}
+            arguments = [dumps(value) for value in (*descriptors, self.is_strict)]
             self._process = subprocess.Popen(
-                [python, "-P", "-m", "trizone.cli.suite_server", *map(dumps, (*descriptors, self.is_strict))],
+                [python, "-P", "-m", "trizone.cli.suite_server", *arguments],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
                 env=inherited | {PARENT_VARIABLE: str(getpid()), "PYTHONPATH": python_path},
@@ -68,7 +72,10 @@ class ServerProcess:
         self._turn = threading.Lock()
 
     def call(self, command: str, **arguments: object) -> Any:
-        """The command's result. Raises ValueError if the server refuses it, and RuntimeError if that has ended."""
+        """Send a command to the server, and return its result.
+
+        Raises ValueError if the server refuses it, and RuntimeError if the server has ended.
+        """
         if getpid() != self._owner:  # a forked worker must not reset the tables of the others
             self._start()
         with self._turn, suppress(ConnectionError):

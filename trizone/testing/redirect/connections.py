@@ -24,14 +24,17 @@ class RawReply(NamedTuple):
 
 
 class ServerConnections:
-    """A pool for any number of threads and forked processes."""
+    """A pool of HTTP connections to the server, for any number of threads and forked processes."""
 
     def __init__(self, port: int) -> None:
         self._port = port
         self._idle: dict[int, list[socket]] = defaultdict(list)  # by process
 
     def post(self, path: str, headers: Mapping[str, str | bytes], body: bytes, seconds: float | None) -> RawReply:
-        """Raises TimeoutError after `seconds` of silence, and another OSError if the connection ends."""
+        """Send a POST request, and return its response.
+
+        Raises TimeoutError after `seconds` of silence, and another OSError if the connection ends.
+        """
         fields = {"host": f"127.0.0.1:{self._port}", **{name.lower(): value for name, value in headers.items()}}
         fields |= {"content-length": str(len(body)), "accept-encoding": "identity"}
         lines = (f"{name}: {each.decode() if isinstance(each, bytes) else each}\r\n" for name, each in fields.items())
@@ -52,16 +55,20 @@ class ServerConnections:
             connection.close()
 
     def _take(self) -> socket:
-        with suppress(IndexError):
-            while not _is_open(connection := self._idle[getpid()].pop()):
+        """Return an idle connection that is still open, or else a new one."""
+        with suppress(IndexError):  # no idle connection is left
+            while True:
+                connection = self._idle[getpid()].pop()
+                if _is_open(connection):
+                    return connection
                 connection.close()
-            return connection
         connection = socket()
         connection.connect_ex(("127.0.0.1", self._port))  # sending reports a failure
         return connection
 
 
 def _is_open(connection: socket) -> bool:
+    """Return whether an idle connection is usable, which it is only if a read would block."""
     try:
         connection.settimeout(0)
         connection.recv(1, MSG_PEEK)
@@ -71,13 +78,16 @@ def _is_open(connection: socket) -> bool:
 
 
 def _read_reply(connection: socket) -> RawReply:
-    """The server gives every response a length."""
+    """Read one response. The server always sends a Content-Length."""
     received = bytearray()
     while b"\r\n\r\n" not in received:
         received += _read(connection)
     head, _, body = received.partition(b"\r\n\r\n")
     first, *lines = head.decode("latin-1").split("\r\n")
-    headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+    headers = {}
+    for line in lines:
+        name, _, value = line.partition(":")
+        headers[name.lower()] = value.strip()
     while len(body) < int(headers["content-length"]):
         body += _read(connection)
     return RawReply(int(first.split()[1]), headers, bytes(body))

@@ -1,4 +1,8 @@
-"""Gives each child process of a suite the variables that redirect it, whatever environment it is started with."""
+"""Points each child process of a test suite at the test server, whatever environment it is started with.
+
+It patches the functions that start programs, so that they add AWS's endpoint variables. It can also hide the user's
+AWS credentials from the suite.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,10 @@ _Method: TypeAlias = Callable[..., Any]
 
 
 class ChildEnvironments:
-    """Redirects children while `is_active`. With `hides_keys`, those without a key of the suite's get a dummy."""
+    """The patches that redirect child processes while `is_active`.
+
+    With `hides_keys`, a child gets a dummy access key unless the suite has set one.
+    """
 
     def __init__(self, endpoint: str, patches: Patches, *, hides_keys: bool) -> None:
         self.is_active = True
@@ -57,20 +64,23 @@ class ChildEnvironments:
         self._exported = set(changes)
 
     def stop(self) -> None:
-        """Leave further children alone."""
-        self.is_active, self._defaults = False, {}
+        """Stop changing the environment of new children."""
+        self.is_active = False
+        self._defaults = {}
         self.export()
 
     @contextmanager
     def paused(self) -> Iterator[None]:
         """Leave the endpoints of the block's children alone."""
-        before, self.is_active = self.is_active, False
+        before = self.is_active
+        self.is_active = False
         try:
             yield
         finally:
             self.is_active = before
 
     def _start(self, position: int | None, original: _Method, *arguments: Any, **keywords: Any) -> Any:
+        """Call one of the `_STARTERS`, with the variables added to its `env` or to the inherited environment."""
         if keywords.get("env") is not None:
             keywords["env"] = self._completed(keywords["env"])
         elif position is not None and position < len(arguments) and arguments[position] is not None:
@@ -96,10 +106,12 @@ class ChildEnvironments:
 @contextmanager
 def hidden_keys(patches: Patches) -> Iterator[None]:
     """Replace this process's credentials with dummies. Files and roles stay hidden if a test clears variables."""
-    files = [*_USUAL_FILES, *filter(None, map(os.environ.get, CREDENTIAL_FILES))]
-    patches.wrap("botocore.configloader", "raw_config_parse", partial(_parse_unless, set(map(_real_path, files))))
+    named_files = [os.environ.get(variable) for variable in CREDENTIAL_FILES]
+    hidden_files = {_real_path(file) for file in [*_USUAL_FILES, *named_files] if file}
+    patches.wrap("botocore.configloader", "raw_config_parse", partial(_parse_unless, hidden_files))
     patches.wrap("botocore.utils", "IMDSFetcher._assert_enabled", _disable_metadata)
-    with changed_environment({**dict.fromkeys(filter(is_hidden, os.environ)), **NO_OTHER_KEYS, **DUMMY_KEY}):
+    removed = {name: None for name in os.environ if is_hidden(name)}
+    with changed_environment({**removed, **NO_OTHER_KEYS, **DUMMY_KEY}):
         yield
 
 
@@ -109,6 +121,7 @@ def _disable_metadata(original: _Method, fetcher: Any) -> None:
 
 
 def _parse_unless(hidden: set[str], original: _Method, config_filename: Any, *arguments: Any, **keywords: Any) -> Any:
+    """Let botocore parse a configuration file, but read a `hidden` one as empty."""
     is_users = config_filename is not None and _real_path(config_filename) in hidden
     return original(os.devnull if is_users else config_filename, *arguments, **keywords)
 

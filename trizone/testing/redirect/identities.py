@@ -1,4 +1,7 @@
-"""Lets redirected requests do without AWS's credentials, and gives them tokens that a test's patch cannot repeat."""
+"""Patches botocore so that a suite's requests to the test server need no AWS credentials.
+
+It also keeps their idempotency tokens unique in tests that patch `uuid.uuid4`.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,11 @@ _Method: TypeAlias = Callable[..., Any]
 
 
 def patch_identities(patches: Patches, is_off: Callable[[], bool]) -> None:
-    """Patch botocore and aiobotocore alike. A test that `is_off` signs as usual, since moto tells accounts by that."""
+    """Patch botocore and aiobotocore alike.
+
+    `is_off` returns whether the running test is left to moto. Such a test signs as usual, since moto reads the account
+    from the signature.
+    """
 
     def sign(original: _Method, *arguments: Any, **keywords: Any) -> Any:
         return original(*arguments, **keywords) if is_off() else _sign(original, *arguments, **keywords)
@@ -49,7 +56,10 @@ def _resolve(original: _Method, resolver: Any, builtin_name: str, builtins: dict
 
 
 def _add_token(original: _Method, client: Any, api_params: dict[str, Any], operation_model: Any, context: Any) -> Any:
-    """botocore makes a missing token with uuid4. If that is patched, DynamoDB would take transactions for repeats."""
+    """Give the request a random idempotency token, if it has none and the test has patched uuid4.
+
+    botocore would make the token with uuid4, and DynamoDB would then take different transactions for repeats.
+    """
     if uuid.uuid4 is not _REAL_UUID4 and operation_model.service_model.signing_name == SIGNING_NAME:
         for name in set(operation_model.idempotent_members) - api_params.keys():
             uuid.uuid4()  # the test may count the calls

@@ -1,4 +1,8 @@
-"""Deletes tables when the suite's moto would have forgotten them."""
+"""Deletes the test server's tables when the suite's moto would have forgotten them.
+
+A suite that was written for moto expects its tables to vanish with each reset of the mock. After a reset the server
+loads the seed again: the file or folder with the initial tables and items, if the suite names one.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +16,17 @@ from trizone.testing.redirect.patches import Patches
 
 
 class TableLifetimes:
-    """While `keeps_faults`, a reset deletes tables one by one instead of replacing their clusters."""
+    """The patches that repeat moto's resets on the server.
+
+    While `keeps_faults`, a reset deletes tables one by one instead of replacing their clusters, so that the faults
+    that a test has injected stay in effect.
+    """
 
     def __init__(self, server: ServerProcess, patches: Patches) -> None:
         self.keeps_faults = False
         self._server = server
         self.seed = ""
-        self._checked = {""}
+        self._checked = {""}  # the seeds that are known to load; "" means no seed
         patches.wrap("moto.core.base_backend", "BackendDict.reset", self._mock_is_reset)
         patches.wrap("moto.dynamodb.models", "DynamoDBBackend.reset", self._mock_is_reset)
         patches.wrap("moto.moto_api._internal.models", "MotoAPIBackend.reset", self._server_is_reset)
@@ -35,7 +43,7 @@ class TableLifetimes:
 
     @contextmanager
     def temporary_tables(self) -> Iterator[None]:
-        """Afterwards delete the tables that the block has created, and renew the seed, unless a mock outlasts it."""
+        """Delete the block's new tables at its end, and renew the seed, unless a mock is still active then."""
         self._server.call("begin_test")
         yield
         if not is_mocking():
@@ -56,13 +64,13 @@ class TableLifetimes:
     def _watch_http(
         self, original: Callable[..., None], connection: object, method: str, url: str, *others: Any, **keywords: Any
     ) -> None:
-        """Follow a moto server in another process."""
+        """Reset the tables when the suite resets a moto server in another process."""
         if url == "/moto-api/reset":
             self.reset()
         original(connection, method, url, *others, **keywords)
 
 
 def is_mocking() -> bool:
-    """Whether a mock of moto is active."""
+    """Return whether a mock of moto is active."""
     stubber = getattr(sys.modules.get("moto.core.models"), "botocore_stubber", None)
     return stubber is not None and bool(stubber.enabled)

@@ -1,4 +1,4 @@
-"""Lets imports, exports and bulk puts use the buckets of moto.
+"""Lets imports, exports and bulk puts on the test server use the S3 buckets that a suite has mocked with moto.
 
 The server's buckets are folders. They exist only during the call that starts a job: it copies the job's input there,
 waits for the job, and then copies the job's output to moto.
@@ -32,12 +32,17 @@ class _MotoBucket(NamedTuple):
 
 
 class MotoBuckets:
-    """Acts unless `is_off`. `warn` hears of what cannot be copied."""
+    """The patch that copies objects between moto and the server.
+
+    It does nothing while `is_off()`, when the test is left to moto. `warn` gets a message for what cannot be copied.
+    """
 
     def __init__(
         self, server: ServerProcess, patches: Patches, is_off: Callable[[], bool], warn: Callable[[str], None]
     ) -> None:
-        self._server, self._is_off, self._warn = server, is_off, warn
+        self._server = server
+        self._is_off = is_off
+        self._warn = warn
         self._turn = threading.Lock()
         patches.wrap("botocore.client", "ClientCreator._create_api_method", self._create_method)
 
@@ -85,6 +90,7 @@ class MotoBuckets:
 
     @contextmanager
     def _shared(self, region: str, buckets: list[_MotoBucket]) -> Iterator[None]:
+        """Copy the input to the server before the block. After it, wait for the job and copy its output to moto."""
         folder = Path(self._server.call("buckets_folder", region=region))
         try:
             inputs = {path for bucket in buckets for path in self._copy_from_moto(bucket, folder / bucket.name)}
@@ -102,7 +108,10 @@ class MotoBuckets:
         folder.mkdir(parents=True, exist_ok=True)
         for key in list(bucket.backend.buckets[bucket.name].keys):
             is_input = bucket.prefix is not None and key.startswith(bucket.prefix) and not key.endswith("/")
-            if not is_input or (found := bucket.backend.get_object(bucket.name, key)) is None:
+            if not is_input:
+                continue
+            found = bucket.backend.get_object(bucket.name, key)
+            if found is None:
                 continue
             if _is_path(key) and _write(folder / key, found.value):
                 yield folder / key
@@ -114,9 +123,11 @@ class MotoBuckets:
 
 def _named_buckets(request: Mapping[str, Any]) -> Iterator[tuple[str, str | None]]:
     """Yield each bucket's name, with the prefix of the input or None. botocore has not checked the request yet."""
-    if isinstance(source := request.get("InputS3Configuration") or request.get("S3BucketSource"), dict):
+    source = request.get("InputS3Configuration") or request.get("S3BucketSource")
+    if isinstance(source, dict):
         yield str(source.get("S3Bucket")), str(source.get("S3KeyPrefix", ""))
-    if isinstance(output := request.get("OutputS3Configuration", request), dict):
+    output = request.get("OutputS3Configuration", request)
+    if isinstance(output, dict):
         yield str(output.get("S3Bucket")), None
 
 

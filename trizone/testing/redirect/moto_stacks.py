@@ -22,12 +22,18 @@ _Resource: TypeAlias = dict[str, Any]
 
 
 class MotoStacks:
-    """Acts unless `is_off`. A change that Trizone refuses happens only in moto, and `warn` gets the reason."""
+    """The patches that mirror the tables of moto's stacks on the test server.
+
+    They do nothing while `is_off()`, when the test is left to moto. A change that Trizone refuses happens only in moto,
+    and `warn` gets the reason.
+    """
 
     def __init__(
         self, server: ServerProcess, patches: Patches, is_off: Callable[[], bool], warn: Callable[[str], None]
     ) -> None:
-        self._server, self._is_off, self._warn = server, is_off, warn
+        self._server = server
+        self._is_off = is_off
+        self._warn = warn
         patches.wrap(MODELS, "Table.create_from_cloudformation_json", self._create)
         patches.wrap(MODELS, "Table.delete", self._delete)
         patches.wrap(PARSING, "parse_and_update_resource", self._update)
@@ -35,6 +41,7 @@ class MotoStacks:
     def _create(
         self, original: _Method, model: type, name: str, resource: _Resource, account: str, region: str, **others: Any
     ) -> Any:
+        """Create the table on the server and then in moto, whose copy gets the label of the real stream."""
         stream_label = None if self._is_off() else self._deploy(name, resource, region, others.get("earlier_name"))
         if stream_label is not None:
             _motos_tables(account, region).pop(name, None)  # the suite may have deleted Trizone's
@@ -46,8 +53,10 @@ class MotoStacks:
     def _update(
         self, original: _Method, logical_id: str, resource: _Resource, resources: Any, account_id: str, region_name: str
     ) -> Any:
-        """moto itself ignores the update of a table, and forgets that the stack has it."""
-        if self._is_off() or resource.get("Type") != TABLE or (old := resources[logical_id]) is None:
+        """Update a table by deploying it again. moto itself ignores the update, and drops the table from its stack."""
+        is_mirrored = not self._is_off() and resource.get("Type") == TABLE
+        old = resources[logical_id] if is_mirrored else None
+        if old is None:
             return original(logical_id, resource, resources, account_id=account_id, region_name=region_name)
         model, resolved, name = sys.modules[PARSING].parse_resource_and_generate_name(logical_id, resource, resources)
         properties = resolved["Properties"]
@@ -56,7 +65,8 @@ class MotoStacks:
         _motos_tables(account_id, region_name).pop(old.name, None)
         new = model.create_from_cloudformation_json(name, resolved, account_id, region_name, earlier_name=old.name)
         new.logical_resource_id = logical_id
-        new.type = new.cf_resource_type = TABLE  # the first is for moto 4
+        new.type = TABLE  # for moto 4
+        new.cf_resource_type = TABLE
         return new
 
     def _delete(self, original: _Method, table: Any, account: str, region: str) -> None:
@@ -68,7 +78,7 @@ class MotoStacks:
                 self._warn(f"the table {table.name} of moto's CloudFormation was not deleted. {error}")
 
     def _deploy(self, name: str, resource: _Resource, region: str, earlier_name: str | None) -> str | None:
-        """Return the label of the table's stream, "" if it has none, or None if Trizone refuses the table."""
+        """Deploy the table. Return its stream's label, "" if it has none, or None if Trizone refuses the table."""
         table: _Resource = {key: resource[key] for key in _KEPT_ATTRIBUTES if key in resource}
         table["Properties"] = resource["Properties"] | {"TableName": name}
         try:

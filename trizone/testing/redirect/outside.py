@@ -50,7 +50,8 @@ PORTABLE: Final = (
 """These need only Python 3.10 and its standard library, besides the project's pytest and botocore."""
 PLUGIN: Final = "trizone.pytest_plugin"
 SETTINGS_FILE: Final = "trizone.json"
-"""Beside the copy. It has the `package`'s folder, the server's `python` and `python_path`, and pytest's `options`."""
+"""A file beside the copy, with the `package`'s folder, the server's `python` and `python_path`, and pytest's
+`options`."""
 INSIDE_A_TEST: Final = "PYTEST_CURRENT_TEST"
 LOADED_FILE: Final = "loaded"
 """Appears beside the copy when a pytest has loaded it."""
@@ -62,7 +63,8 @@ NEEDS_INSTALLATION: Final = (
 
 def is_portable(module: str) -> bool:
     """Return whether the project may import the module with this name."""
-    return module in PORTABLE or f"{module.rpartition('.')[0]}.*" in PORTABLE
+    package = module.rpartition(".")[0]
+    return module in PORTABLE or f"{package}.*" in PORTABLE
 
 
 class _PortableFinder:
@@ -92,6 +94,7 @@ class _AddedOptions:
         self._options = options
 
     def pytest_load_initial_conftests(self, early_config: Any, parser: Any, args: list[str]) -> None:
+        """Prepend the options, and add them to those that pytest has already parsed."""
         args[:0] = self._options
         for name, value in vars(parser.parse_known_args(args)).items():
             if name.startswith("trizone"):

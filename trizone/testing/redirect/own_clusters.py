@@ -7,11 +7,14 @@ from typing import Final
 from urllib.parse import urlsplit
 
 PORTS: Final[set[int]] = set()
-"""Those of closed clusters stay, so that their clients fail as they would without the option."""
+"""The ports of closed clusters stay, so that their clients fail as they would without the option."""
 
 
 def is_own_cluster(url: str) -> bool:
-    """Whether the URL leads to such a cluster."""
-    with suppress(ValueError):  # a child's variable may hold anything
-        return bool(PORTS) and (parts := urlsplit(url)).hostname in ("127.0.0.1", "localhost") and parts.port in PORTS
+    """Return whether the URL leads to a `trizone.Cluster` of this process."""
+    if not PORTS:
+        return False
+    with suppress(ValueError):  # a URL from a child process's environment may be invalid
+        parts = urlsplit(url)
+        return parts.hostname in ("127.0.0.1", "localhost") and parts.port in PORTS
     return False

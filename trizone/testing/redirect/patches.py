@@ -14,7 +14,7 @@ from typing import Any
 
 
 class Patches:
-    """An import finder. `close` undoes all that it has done."""
+    """A set of monkey patches. It joins `sys.meta_path` to see imports, and `close` undoes everything."""
 
     def __init__(self) -> None:
         self._waiting: dict[str, list[Callable[[ModuleType], None]]] = defaultdict(list)
@@ -29,7 +29,10 @@ class Patches:
             action(sys.modules[module])
 
     def wrap(self, module: str, method: str, wrapper: Callable[..., Any], *, is_required: bool = False) -> None:
-        """Have `wrapper(original, *arguments)` serve "Class.method" or a function. Some versions lack it."""
+        """Replace "Class.method" or a function of the module with a call of `wrapper(original, *arguments)`.
+
+        If the library's version lacks it, nothing happens, or RuntimeError is raised if it `is_required`.
+        """
         self.after_import(module, partial(self._wrap, method, wrapper, is_required))
 
     def close(self) -> None:
@@ -39,13 +42,14 @@ class Patches:
             sys.meta_path.remove(self)
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        """The specification from the other finders, with a loader that runs the actions."""
+        """Return the specification from the other finders, with a loader that runs the actions."""
         if name not in self._waiting or name in self._finding:
             return None
         self._finding.add(name)  # another finder of this kind asks all finders too
         try:
             finders = (each for each in sys.meta_path if hasattr(each, "find_spec"))
-            spec = next(filter(None, (each.find_spec(name, path, target) for each in finders)), None)
+            specs = (finder.find_spec(name, path, target) for finder in finders)
+            spec = next(filter(None, specs), None)
         finally:
             self._finding.remove(name)
         if spec is not None:
@@ -55,7 +59,8 @@ class Patches:
     def _wrap(self, method: str, wrapper: Callable[..., Any], is_required: bool, module: ModuleType) -> None:
         class_name, _, name = method.rpartition(".")
         owner = getattr(module, class_name, None) if class_name else module
-        if owner is None or (found := getattr_static(owner, name, None)) is None:
+        found = None if owner is None else getattr_static(owner, name, None)
+        if found is None:
             if is_required:
                 raise RuntimeError(f"Trizone cannot redirect this version of {module.__name__}: it has no {method}.")
             return
@@ -72,6 +77,8 @@ class Patches:
 
 
 class _ActingLoader:
+    """A wrapper of a module's loader, which calls the actions once the module has been executed."""
+
     def __init__(self, loader: Any, actions: Sequence[Callable[[ModuleType], None]]) -> None:
         self._loader = loader
         self._actions = actions

@@ -1,4 +1,8 @@
-"""The hooks and fixtures that `pytest --trizone` adds. Without the option, pytest never loads them."""
+"""The hooks and fixtures that `pytest --trizone` adds. Without the option, pytest never loads them.
+
+They give each test its tables on the test server, and report the requests. A seed is a file or folder with initial
+tables and items, which the fixture `trizone_seed` names.
+"""
 
 from __future__ import annotations
 
@@ -17,13 +21,13 @@ if TYPE_CHECKING:
     from trizone.faults import Faults
 
 OWN_CLUSTERS: Final = frozenset(("trizone", "trizone_cluster", "trizone_dax"))
-"""The fixtures whose tests are wired as without the option."""
+"""The fixtures that give a test a cluster of its own. Such a test runs as it would without the option."""
 SEED: Final = "trizone_seed"
 PLUGIN: Final = pytest.StashKey["SuitePlugin"]()
 
 
 class SuitePlugin:
-    """`seed_of` finds a test's seed. With `resets`, each test's tables end with it."""
+    """The pytest plugin. `seed_of` finds a test's seed. With `resets`, each test's tables end with it."""
 
     def __init__(self, run: SuiteRun, seed_of: Callable[[pytest.FixtureRequest], Path | None], *, resets: bool) -> None:
         self.is_strict = run.process.is_strict
@@ -35,10 +39,12 @@ class SuitePlugin:
 
     @pytest.fixture(autouse=True)
     def _trizone_test(self, request: pytest.FixtureRequest) -> Iterator[None]:
+        """Load the test's seed. Afterwards end its faults, delete any temporary tables, and restore the seed."""
         with ExitStack() as stack:
             if OWN_CLUSTERS.isdisjoint(request.fixturenames):
                 stack.callback(self._run.tables.use_seed, self._run.tables.seed)
-                self._run.tables.use_seed(seed := str(self._seed_of(request) or ""))
+                seed = str(self._seed_of(request) or "")
+                self._run.tables.use_seed(seed)
                 if self._resets or seed or "trizone_client" in request.fixturenames:
                     stack.enter_context(self._run.tables.temporary_tables())
             else:
@@ -54,7 +60,7 @@ class SuitePlugin:
             yield client
 
     def faults(self, request: pytest.FixtureRequest) -> Faults | None:
-        """The server's faults, unless the test has a cluster of its own."""
+        """Return the server's faults, or None if the test has a cluster of its own."""
         return None if has_own_cluster(request) else SuiteServer(self._run).faults
 
     def seed_early(self, request: pytest.FixtureRequest, scopes: tuple[str, ...]) -> Iterator[None]:
@@ -81,13 +87,14 @@ class SuitePlugin:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(self) -> Generator[None, Any, None]:
         """Show a failed test's last requests."""
-        report = (yield).get_result()
+        outcome = yield
+        report = outcome.get_result()
         if report.failed and (latest := self._run.take_latest()):
             report.sections.append(("Last requests to Trizone", latest))
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        """Count the requests. A worker of xdist passes its results on, and otherwise a run for CI needs some."""
+        """Count the requests. Fail a run for CI that has none. A worker of xdist only passes its results on."""
         self._requests += self._run.requests()
         self._refused += self._run.refused()
         needs_requests = self._run.for_ci and not session.config.option.collectonly
@@ -134,12 +141,12 @@ def _trizone_class(request: pytest.FixtureRequest) -> Iterator[None]:
 
 
 def has_own_cluster(request: pytest.FixtureRequest) -> bool:
-    """Whether the test names a cluster's fixture, or its project defines its own `trizone_cluster`."""
+    """Return whether the test names a cluster's fixture, or its project defines its own `trizone_cluster`."""
     is_redefined = _definitions(request, "trizone_cluster")[-1].func.__module__ != "trizone.pytest_plugin"
     return is_redefined or not OWN_CLUSTERS.isdisjoint(request.fixturenames)
 
 
 def _definitions(request: pytest.FixtureRequest, name: str) -> Any:
-    """A fixture's definitions for the current test, the closest last. pytest has no public way to ask."""
+    """Return a fixture's definitions for the current test, the closest last. pytest has no public way to ask."""
     test: Any = request._pyfuncitem
     return request._fixturemanager.getfixturedefs(name, test if pytest.version_tuple >= (8, 1) else test.nodeid)

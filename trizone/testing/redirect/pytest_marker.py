@@ -1,4 +1,7 @@
-"""The hooks that leave a marked test to its mock. A fixture follows the marker of its test, class or module."""
+"""Implements the marker `trizone_off`, whose tests use their own mock, such as moto, instead of the test server.
+
+A fixture follows the marker of its test, class or module.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from trizone.testing.redirect.run import OFF, SuiteRun
 
 
 class MarkerPlugin:
-    """Turns the redirection off and on."""
+    """The pytest plugin that turns the redirection to the test server off for marked tests, and on for others."""
 
     def __init__(self, run: SuiteRun) -> None:
         self._run = run
@@ -24,7 +27,7 @@ class MarkerPlugin:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_call(self, item: pytest.Item) -> None:
-        """Follow it again, since the set-up may have torn down a wider fixture for its next parameter."""
+        """Apply the marker again, since the set-up may have torn down a wider fixture for its next parameter."""
         self._run.leave_to_mock(_is_marked(item))
 
     @pytest.hookimpl(hookwrapper=True)
@@ -35,7 +38,7 @@ class MarkerPlugin:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
-        """Set up and tear down a fixture on the same side, whichever tests come first and last."""
+        """Apply the same marker to a fixture's set-up and teardown, whichever tests come first and last."""
         is_off = _is_marked(request.node)
         before = self._run.leave_to_mock(is_off)
         yield
@@ -44,5 +47,6 @@ class MarkerPlugin:
 
 
 def _is_marked(node: Any) -> bool:
+    """Return whether the node has the marker, or its function or class has the attribute of that name."""
     owners = (getattr(node, name, None) for name in ("function", "cls"))
     return node.get_closest_marker(OFF) is not None or any(getattr(each, OFF, False) for each in owners)

@@ -1,7 +1,12 @@
 """Sends every DynamoDB and Streams request of botocore and aiobotocore to the test server.
 
 The patches are on classes, so they also reach clients that already exist. A request's URL changes after it is signed
-and before any mock sees it. The other patches only help it to arrive.
+and before any mock sees it. The other patches only help it to arrive. They read these attributes, which this module
+adds to botocore's prepared request:
+
+- `trizone_seconds` is the read timeout. Its presence marks the request as redirected.
+- `trizone_may_block` says whether moto's hook may send the request with blocking I/O.
+- `trizone_is_withheld` marks a request for AWS from a test that is left to its mock. Sending it raises an error.
 """
 
 from __future__ import annotations
@@ -34,7 +39,11 @@ _Method: TypeAlias = Callable[..., Any]
 
 
 class Redirect:
-    """`region` is that of the latest request. `hidden` has the values that the run's endpoint variables replace."""
+    """The patches that redirect requests.
+
+    `region` is that of the latest request. `hidden` has the suite's own values of the environment variables that the
+    run has overwritten with the server's endpoint.
+    """
 
     def __init__(self, server: ServerProcess, patches: Patches, warn: Callable[[str], None]) -> None:
         self.region = ""
@@ -64,6 +73,7 @@ class Redirect:
             endpoint.prepare_request = partial(_prepare_after_run, endpoint)
 
     def _prepare(self, original: _Method, endpoint: Any, request: Any) -> Any:
+        """Prepare a request as botocore does, and point it at the server if it is to be redirected."""
         prepared = original(endpoint, request)
         if endpoint._endpoint_prefix not in SERVICES:
             return prepared
@@ -72,20 +82,25 @@ class Redirect:
             return prepared
         is_own = is_own_cluster(prepared.url)
         if self.origin is not None and (not is_own or prepared.url.startswith("http://127.0.0.1:")):
-            prepared.headers[ORIGIN_HEADER] = self.origin((urlsplit(prepared.url).port or 0) if is_own else 0)
+            own_port = urlsplit(prepared.url).port if is_own else None
+            prepared.headers[ORIGIN_HEADER] = self.origin(own_port or 0)
             if is_own:
                 return self._addressed(prepared, "", endpoint, request)
         if is_own:
             return prepared
-        self.region = region = request.context.get("client_region") or _signed_region(prepared)
+        region = request.context.get("client_region") or _signed_region(prepared)
+        self.region = region
         self._endpoints.add(endpoint)
         if is_mocking() or _is_for_aws(prepared):
             prepared.headers[MOCKED_HEADER] = b"1"
         is_create = ".CreateTable" in repr(prepared.headers.get("X-Amz-Target"))
         if is_create and (body := capacities.on_demand_if_null(prepared.body)):
-            prepared.body, prepared.headers["Content-Length"] = body, str(len(body))
+            prepared.body = body
+            prepared.headers["Content-Length"] = str(len(body))
             self._warn(capacities.WARNING)
-        prefix = f"/key/{quote(moto_account())}" + (region and f"/region/{quote(region)}")
+        prefix = f"/key/{quote(moto_account())}"
+        if region:
+            prefix += f"/region/{quote(region)}"
         return self._addressed(prepared, prefix, endpoint, request)
 
     def _addressed(self, prepared: Any, prefix: str, endpoint: Any, request: Any) -> Any:
@@ -109,13 +124,15 @@ class Redirect:
             return original(stubber, event_name, request, **others)
         if not (stubber.enabled and request.trizone_may_block):
             return None
-        moto, (status, headers, body) = sys.modules[MOTO_STUBBER], self._post(request)
+        moto = sys.modules[MOTO_STUBBER]
+        status, headers, body = self._post(request)
         return moto.AWSResponse(request.url, status, headers, moto.MockRawResponse(body))
 
     def _post(self, request: Any) -> RawReply:
         from botocore.exceptions import ConnectionClosedError, ReadTimeoutError
 
-        path, body = request.url.removeprefix(self._server.endpoint), request.body or b""
+        path = request.url.removeprefix(self._server.endpoint)
+        body = request.body or b""
         try:
             content = body.encode() if isinstance(body, str) else body
             return self._server.connections.post(path, request.headers, content, request.trizone_seconds)
@@ -131,12 +148,15 @@ class Redirect:
         return None if url.startswith(f"{self._server.endpoint}/") else original(configuration, url)
 
     def _hide(self, original: _Method, provider: Any) -> Any:
-        """The endpoint variables are for child processes. Clients here keep the endpoint that they would have had."""
+        """Return the endpoint that a client would have without the run's variables, which are for child processes."""
         url = original(provider)
         return self.hidden.get(provider._get_service_env_var_name()) if url == self._server.endpoint else url
 
     def _ignores_endpoints(self, original: _Method, creator: Any, config: Any) -> Any:
-        """Clients of other services must not start to use an endpoint that the suite has told them to ignore."""
+        """Return whether a client ignores configured endpoints, by the suite's own value of that variable.
+
+        Clients of other services must not start to use an endpoint that the suite has told them to ignore.
+        """
         is_unset = getattr(config, "ignore_configured_endpoint_urls", None) is None
         return original(creator, config) or (is_unset and (self.hidden.get(IGNORES_ENDPOINTS) or "").lower() == "true")
 
@@ -144,7 +164,7 @@ class Redirect:
         self._unpatched = _response_path(module)
 
     def _expects_moto(self) -> bool:
-        """Whether the suite has adapted aiobotocore to moto's responses, after which real ones may not work."""
+        """Return whether the suite has adapted aiobotocore to moto's responses, after which real ones may not work."""
         return _response_path(sys.modules["aiobotocore.endpoint"]) != self._unpatched
 
 
@@ -178,6 +198,7 @@ def _prepare_at_exit(original: _Method, endpoint: Any, request: Any) -> Any:
 
 
 def _response_path(module: ModuleType) -> tuple[object, ...]:
+    """Return the functions of aiobotocore that suites patch to make it accept moto's responses."""
     return module.convert_to_response_dict, module.AioEndpoint._send, module.AioEndpoint._do_get_response
 
 
@@ -189,5 +210,6 @@ def _prepare_after_run(endpoint: Any, request: Any) -> Any:
 
 
 def _signed_region(request: Any) -> str:
-    """For libraries that build requests themselves, such as PynamoDB 5."""
-    return repr(request.headers.get("Authorization", "")).rpartition("/dynamodb/")[0].rpartition("/")[2]
+    """Return the region in the signature, for libraries that build requests themselves, such as PynamoDB 5."""
+    authorization = repr(request.headers.get("Authorization", ""))  # text or bytes, with ".../REGION/dynamodb/..."
+    return authorization.rpartition("/dynamodb/")[0].rpartition("/")[2]

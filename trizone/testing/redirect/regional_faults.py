@@ -1,4 +1,8 @@
-"""Faults for a suite whose application chooses the region. The server's process sets them."""
+"""Implements `trizone.faults.Faults` for a suite that is redirected to the test server.
+
+That server has a cluster for each region that the application uses, so each fault must find its region. It is then
+sent as a command to the server's process.
+"""
 
 from __future__ import annotations
 
@@ -15,13 +19,14 @@ if TYPE_CHECKING:
 
 
 class RegionalFaults(Faults):
-    """Sets each fault in `region`, or else where its table is, or else where the latest request went."""
+    """Faults that are set in `region`, or else where their table is, or else where the latest request went."""
 
     def __init__(self, run: SuiteRun, region: str = "") -> None:
         self._run = run
         self._region = region
 
     def _add(self, kind: str, options: dict[str, Any]) -> int:
+        """Set a fault, and return its id. Raises FaultError."""
         try:
             fault = dumps([kind, options], default=float)
         except (TypeError, ValueError):
@@ -31,6 +36,7 @@ class RegionalFaults(Faults):
         return int(self._call("add_fault", region=self._region or found, fault=fault))
 
     def _request(self, method: str, id_: int | None) -> list[FaultStatus]:
+        """List (GET) or end (DELETE) one fault, or all if `id_` is None. Return their statuses."""
         regions = [self._region or self._run.region_of()]
         if id_ is None and not self._region:
             regions = self._run.process.call("regions", table="")
@@ -45,7 +51,9 @@ class RegionalFaults(Faults):
 
     def _status(self, members: dict[str, Any]) -> Any:
         """Return a `FaultStatus`, or an object with its attributes in a project that has no Trizone."""
-        types: Any = SimpleNamespace(Fault=SimpleNamespace, FaultStatus=SimpleNamespace)
-        if not self._run.process.outside:
-            types = faults
-        return types.FaultStatus(**members | {"fault": types.Fault(**members["fault"])})
+        fields = dict(members)
+        if self._run.process.outside:
+            fields["fault"] = SimpleNamespace(**members["fault"])
+            return SimpleNamespace(**fields)
+        fields["fault"] = faults.Fault(**members["fault"])
+        return faults.FaultStatus(**fields)

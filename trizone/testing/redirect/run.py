@@ -1,4 +1,8 @@
-"""One process's test run on Trizone, for pytest and unittest alike."""
+"""Sets up and ends one process's test run on Trizone, for pytest and unittest alike.
+
+It starts the test server, and installs this package's patches of botocore, moto and child processes. The endpoint
+variables are AWS's environment variables that point child processes at the server.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,7 @@ OFF: Final = "trizone_off"
 
 
 class SuiteRun:
-    """Starts the server and redirects requests until `close`. `warnings` and `has_failed` are for the summary.
+    """A test run, whose requests go to its server until `close`. `warnings` and `has_failed` are for the summary.
 
     A run `for_ci` hides the user's credentials, and its runner fails if no request arrives.
     """
@@ -38,10 +42,12 @@ class SuiteRun:
         self.for_ci = for_ci
         self.has_failed = False
         self.warnings: list[str] = []
-        self._stack = stack = ExitStack()
+        stack = ExitStack()
+        self._stack = stack
         self.process = ServerProcess(strict=strict)
         stack.callback(self.process.close)
-        self.patches = patches = Patches()
+        patches = Patches()
+        self.patches = patches
         stack.callback(patches.close)
         self.tables = TableLifetimes(self.process, patches)
         self._redirect = Redirect(self.process, patches, self.warnings.append)
@@ -64,7 +70,8 @@ class SuiteRun:
 
     def leave_to_mock(self, is_off: bool) -> bool:
         """Stop or resume the redirection of this process's calls, and return the previous state."""
-        before, self._redirect.is_off = self._redirect.is_off, is_off
+        before = self._redirect.is_off
+        self._redirect.is_off = is_off
         return before
 
     def _is_off(self) -> bool:
@@ -77,7 +84,10 @@ class SuiteRun:
     def set_endpoint_variables(self) -> None:
         """Show the endpoint in `os.environ`. Call it once the suite's imports have set their own variables."""
         variables = self._own_variables()
-        self._redirect.hidden |= {name: was for name, own in variables.items() if (was := os.environ.get(name)) != own}
+        for name, value in variables.items():
+            previous = os.environ.get(name)
+            if previous != value:
+                self._redirect.hidden[name] = previous
         set_variables(variables)
 
     def restore_endpoint_variables(self) -> None:
@@ -90,13 +100,18 @@ class SuiteRun:
         return dict.fromkeys(ENDPOINT_VARIABLES, self.process.endpoint) | overridden
 
     def region_of(self, table: str = "") -> str:
-        """The region with this table. Among several, or without one, that of the latest request or the environment."""
+        """Return a region that has this table, or without a table any region in use.
+
+        The region of the latest request is preferred. If no region qualifies, return that of the environment.
+        """
         regions = self.process.call("regions", table=table)
-        return str(self._redirect.region if self._redirect.region in regions else [*regions, region_in(os.environ)][0])
+        if self._redirect.region in regions:
+            return str(self._redirect.region)
+        return str(regions[0]) if regions else region_in(os.environ)
 
     @contextmanager
     def without_endpoint_variables(self) -> Iterator[None]:
-        """For a test that points its child processes at a cluster of its own."""
+        """Undo the variables during the block, for a test that points its child processes at a cluster of its own."""
         with self._children.paused(), changed_environment(self._redirect.hidden):
             yield
 
@@ -107,13 +122,13 @@ class SuiteRun:
             self.warnings += [f"a fault was never hit: {fault} in {test}" for fault in self.process.call("end_faults")]
 
     def take_latest(self) -> str:
-        """The last requests since the previous call, a line each."""
+        """Return the last requests since the previous call, a line each."""
         with suppress(RuntimeError):
             return "\n".join(map(printable, self.process.call("take_latest")))
         return "Trizone's server has ended."
 
     def requests(self) -> int:
-        """How many requests have arrived. If the server has died, this notes a warning and returns 0."""
+        """Return how many requests have arrived. If the server has died, this notes a warning and returns 0."""
         try:
             return int(self.process.call("requests"))
         except RuntimeError:
@@ -128,7 +143,8 @@ class SuiteRun:
 
     def summary(self, requests: int, refused: Sequence[str]) -> list[str]:
         """Return the lines for the end of the run, with the requests of all its workers."""
-        lines = [*refusal_lines(refused), *(printable(f"Warning: {each}") for each in dict.fromkeys(self.warnings))]
+        lines = refusal_lines(refused)
+        lines += [printable(f"Warning: {warning}") for warning in dict.fromkeys(self.warnings)]
         if requests or SERVER_ENDED not in self.warnings:
             lines.insert(0, count_line(requests, ADVICE, is_required=self.for_ci))
         return lines

@@ -1,6 +1,7 @@
-"""The port of the test server: it passes each request to its owner's cluster, and serves the routes for tests.
+"""The HTTP front end of the test server: it passes each request to its owner's cluster, which is called a tenant.
 
-Connections end here, so they survive a reset. No other server has these routes, so they never act on durable data.
+An owner is an access key and a region. Connections end here, so they survive a reset. The front end itself serves the
+routes that reset clusters and advance their clock. No other server has those, so they never act on durable data.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ from trizone.toolkit.client.server_routes import CLOCK_PATH, RESET_PATH, Advance
 CHANGES_MAX: Final = 1_000
 """The most resets and advances of the clock that run or wait for their turn."""
 NOBODY: Final = Owner("", "")
+"""The owner that stands for the server's default key and region."""
 _ROUTES: Final = (RESET_PATH.encode(), CLOCK_PATH.encode())
 _GUARDED: Final = (*_ROUTES, FAULTS_PATH.encode())
 _Body = TypeVar("_Body")
@@ -44,9 +46,10 @@ _log = logging.getLogger("trizone.single_process.front")  # its released name in
 
 
 class Front:
-    """`requests` counts those for DynamoDB and Streams, `refused` has the invalid ones, and `on_answer` sees all.
+    """The test server's request handler, which owns its clusters.
 
-    A check replaces `pass_on`, which gives a request to its cluster.
+    `requests` counts the requests for DynamoDB and Streams, `refused` has the invalid ones, and `on_answer` sees all.
+    `pass_on` gives a request to its cluster; `trizone.testing.check` replaces it to record and disturb requests.
     """
 
     def __init__(self, options: ServerOptions) -> None:
@@ -57,7 +60,7 @@ class Front:
         self.pass_on: Callable[[Tenant, HttpRequest, Respond], None] = Tenant.handle
         self._options = options
         self._tasks = Tasks()
-        self._changes = 0
+        self._changes = 0  # see CHANGES_MAX
         self._audit = RequestAudit(SystemClock())
         self._numbers = count(1)  # of request ids
 
@@ -87,7 +90,9 @@ class Front:
         await self.tenants.close()
 
     def _handle(self, request: HttpRequest, respond: Respond) -> None:
-        options, owner = self._options, NOBODY
+        """Route a request to its owner's cluster, or to this server's own routes."""
+        options = self._options
+        owner = NOBODY
         if options.isolates:
             signature = request.headers.get(b"authorization", b"")
             owner, request.target = owner_of(request.target, signature, signed_key_counts=options.isolates == "keys")
@@ -115,6 +120,7 @@ class Front:
             self._answer(request, respond, error)
 
     def _guard(self, request: HttpRequest) -> None:
+        """Raise ApiError unless this request may set faults, reset clusters or advance the clock."""
         refuse_web_pages(request, "use faults, resets or the clock")
         if self._options.router.faults != "on":
             raise validation(
@@ -124,7 +130,8 @@ class Front:
 
     async def _serve(self, key: str, request: HttpRequest, respond: Respond) -> None:
         try:
-            self._answer(request, respond, msgspec.json.encode(await self._perform(key, request)))
+            reply = await self._perform(key, request)
+            self._answer(request, respond, msgspec.json.encode(reply))
         except ApiError as error:
             self._answer(request, respond, error)
         except Exception:
@@ -144,13 +151,16 @@ class Front:
         respond(answer)
 
     async def _perform(self, key: str, request: HttpRequest) -> object:
+        """Advance the clock or reset the clusters of this access key, and return the reply. Raises ApiError."""
         if request.method not in (b"PUT", b"POST") or request.target not in _ROUTES:
             raise validation(f"Use PUT on {RESET_PATH} or {CLOCK_PATH}, with the options in a JSON body.")
         if request.target == CLOCK_PATH.encode():
-            return ClockReply(await self.tenants.advance_clock(key, _body(request, AdvanceRequest).seconds))
-        await self.tenants.reset(key, None if _body(request, ResetRequest).empty else self._options.prepare)
+            seconds = _body(request, AdvanceRequest).seconds
+            return ClockReply(await self.tenants.advance_clock(key, seconds))
+        prepare = None if _body(request, ResetRequest).empty else self._options.prepare
+        await self.tenants.reset(key, prepare)
         if not self._options.isolates:
-            await self.tenants.of(NOBODY).services()
+            await self.tenants.of(NOBODY).services()  # reply only once the new cluster is ready
         return {}
 
     def _report(self, owner: Owner, request: HttpRequest, respond: Respond, answer: HttpResponse) -> None:

@@ -1,4 +1,8 @@
-"""Deploys the tables of a suite's mocked CloudFormation, each as a stack of its own."""
+"""Deploys the tables of a suite's mocked CloudFormation, each as a stack of its own.
+
+When a test deploys a template to moto, `trizone.testing.redirect.moto_stacks` sends each table's resource here, so
+that the table also exists in the test server's cluster, the tenant.
+"""
 
 from __future__ import annotations
 
@@ -22,16 +26,17 @@ from trizone.toolkit.client.target import parse_endpoint
 
 
 class MockTables:
-    """The methods raise ApiError."""
+    """The single-table stacks that mirror the tables of moto's stacks. The methods raise ApiError."""
 
     def __init__(self) -> None:
-        self._stacks: dict[tuple[Owner, str], str] = {}  # by owner and TableId
+        self._stacks: dict[tuple[Owner, str], str] = {}  # stack names by owner and TableId
 
     async def deploy(self, tenant: Tenant, name: str, resource: str, earlier_name: str | None) -> Table:
         """Create the table from its resource's JSON, or update or replace the table with the `earlier_name`."""
         await self._delete_empty_stacks(tenant)
         tables = await tenant.tables()
-        earlier = tenant.owner, tables.get(earlier_name or "", "")
+        earlier_id = tables.get(earlier_name or "", "")
+        earlier = (tenant.owner, earlier_id)
         if name in tables and (name != earlier_name or earlier not in self._stacks):
             raise resource_in_use(f"Table already exists: {name}")
         stack = self._stacks.get(earlier) or f"moto-{uuid.uuid4().hex}"
@@ -43,11 +48,13 @@ class MockTables:
 
     async def delete(self, tenant: Tenant, name: str) -> None:
         """Delete the table, if it is from a stack."""
-        if stack := self._stacks.pop((tenant.owner, (await tenant.tables()).get(name, "")), None):
+        tables = await tenant.tables()
+        stack = self._stacks.pop((tenant.owner, tables.get(name, "")), None)
+        if stack:
             await _in_thread(tenant, partial(_delete, stack))
 
     async def _delete_empty_stacks(self, tenant: Tenant) -> None:
-        """Resets and tests delete only the tables, and a region may have only so many stacks."""
+        """Delete the stacks whose table a reset or a test has deleted, since a region's stacks are limited."""
         alive = set((await tenant.tables()).values())
         for owner, table_id in list(self._stacks):
             if owner == tenant.owner and table_id not in alive:
@@ -55,6 +62,7 @@ class MockTables:
 
 
 async def _in_thread(tenant: Tenant, action: Callable[[StackClient], None]) -> None:
+    """Run a blocking action on the tenant's stacks. Raises ApiError, without the temporary template's path."""
     address = (await tenant.services()).router.address
     with closing(RouterClient(parse_endpoint(f"http://{address}"), {"AWS_REGION": tenant.owner.region})) as router:
         try:
@@ -65,7 +73,8 @@ async def _in_thread(tenant: Tenant, action: Callable[[StackClient], None]) -> N
 
 def _deploy(stack: str, resource: str, client: StackClient) -> None:
     with TemporaryDirectory(prefix="trizone-table-") as folder:
-        (file := Path(folder, "table.json")).write_text(f'{{"Resources": {{"Table": {resource}}}}}')
+        file = Path(folder, "table.json")
+        file.write_text(f'{{"Resources": {{"Table": {resource}}}}}')
         with client.planned(StackSource(file, stack)) as plan:
             client.apply(plan, delete_items=True)
 

@@ -23,8 +23,13 @@ ADVICE: Final = (
 
 
 async def run_program(command: Sequence[str], up: UpOptions, options: ServerOptions, *, needs_requests: bool) -> int:
-    """Return the command's exit code, as a shell reports it. Raises CommandError."""
-    loop, stop, early_signals = asyncio.get_running_loop(), asyncio.Event(), list[int]()
+    """Start the server, run the command, and return its exit code as a shell reports it. Raises CommandError.
+
+    With `needs_requests`, a command that sends no request fails.
+    """
+    loop = asyncio.get_running_loop()
+    stop = asyncio.Event()
+    early_signals: list[int] = []  # those that arrive before the command has started
 
     def stop_early(number: int) -> None:
         early_signals.append(number)
@@ -42,6 +47,8 @@ async def run_program(command: Sequence[str], up: UpOptions, options: ServerOpti
 def report_end(front: Front, code: int, *, needs_requests: bool) -> int:
     """Print the number of requests, and the invalid ones if the command has failed. Return the run's exit code."""
     say(count_line(front.requests, ADVICE, is_required=needs_requests))
-    for line in refusal_lines(front.refused.lines if code else []):
-        say(line)
-    return code or int(needs_requests and not front.requests)
+    if code:
+        for line in refusal_lines(front.refused.lines):
+            say(line)
+        return code
+    return 1 if needs_requests and not front.requests else 0

@@ -1,4 +1,8 @@
-"""`trizone run --pytest`: gives the pytest of a project without Trizone the plugin, which starts its own server."""
+"""`trizone run --pytest`: loads Trizone's plugin into the pytest of a project that has not installed Trizone.
+
+It copies the loader, `redirect/outside.py`, into a temporary folder, and names it in the command's environment. The
+plugin then starts its own server.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,10 @@ NOT_LOADED: Final = (
 
 
 def run_pytest(command: Sequence[str], options: Sequence[str], *, for_ci: bool) -> int:
-    """Run the command, whose pytest gets the plugin with these options. Return its exit code. Raises CommandError."""
+    """Run the command, whose pytest gets the plugin with these options. Return its exit code. Raises CommandError.
+
+    A run `for_ci` hides the user's AWS credentials, and fails if no pytest has loaded the plugin.
+    """
     with temporary_folder() as folder:
         shutil.copyfile(outside.__file__, folder / f"{MODULE}.py")
         settings = {"package": trizone.__path__[0], "python": sys.executable, "python_path": import_path()}
@@ -41,10 +48,11 @@ def run_pytest(command: Sequence[str], options: Sequence[str], *, for_ci: bool) 
         if (folder / outside.LOADED_FILE).exists():
             return code
     warn(f"{'Error' if for_ci else 'Warning'}: {NOT_LOADED}")
-    return code or int(for_ci)
+    return 1 if for_ci and code == 0 else code
 
 
 def _environment(inherited: Mapping[str, str], folder: Path, *, hides_keys: bool) -> dict[str, str]:
+    """Return the environment in which pytest loads the plugin from `folder`."""
     variables = {
         "PYTHONPATH": extended(inherited.get("PYTHONPATH", ""), os.pathsep, str(folder)),
         "PYTEST_PLUGINS": extended(inherited.get("PYTEST_PLUGINS", ""), ",", MODULE),

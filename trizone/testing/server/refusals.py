@@ -16,7 +16,7 @@ _TABLE_NAME: Final = re.compile(rb'"TableName": ?"([\w.-]{1,255})"')
 
 
 class RefusedRequests:
-    """`lines` has one for each operation and message, which names the table of the first such request."""
+    """The invalid requests: one line for each operation and message. It names the table of the first such request."""
 
     def __init__(self) -> None:
         self._lines: dict[tuple[str, str], str] = {}

@@ -1,4 +1,8 @@
-"""Runs the test server for `trizone up --single-process` and `trizone run`, so that other commands can find it."""
+"""Runs the test server for `trizone up --single-process` and `trizone run`.
+
+The test server keeps temporary clusters in one process. It writes the same files as a full cluster's launcher, so that
+other commands can find it.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +54,10 @@ async def serve_until_signal(up: UpOptions, options: ServerOptions, on_ready: Ca
 async def running_server(
     up: UpOptions, options: ServerOptions, stop: asyncio.Event
 ) -> AsyncIterator[tuple[Front, Started]]:
-    """The port opens once the first cluster has its stack and seed, or `stop` is set. Raises CommandError."""
+    """Run the server during the block, with the web console if `up` asks for it. Raises CommandError.
+
+    The port opens once the first cluster has its initial tables and items, or `stop` is set.
+    """
     async with AsyncExitStack() as stack:
         directory = DataDirectory(stack.enter_context(temporary_folder()) / "data")
         check_inputs(up, [directory.path])
@@ -61,7 +68,8 @@ async def running_server(
             raise CommandError(f"A single process checks no signatures, so it cannot serve --host {up.host}.")
         host, port = stack.enter_context(ports.hold(up.port, up.host)).getsockname()
         endpoint = f"http://{ports.HOST if host == ports.ALL_ADDRESSES else up.host}:{port}"
-        defaults, console = {} if is_local else {"faults": "off"}, None
+        defaults = {} if is_local else {"faults": "off"}
+        console = None
         if up.console:
             console_host = host if up.container else ports.HOST
             console = ConsoleListener(up.console_port, up.port and port, enforces=False, host=console_host)
@@ -71,25 +79,34 @@ async def running_server(
         front = Front(options)
         stack.push_async_callback(front.close)
         await until_stopped(stop, _start_first_cluster(front))
-        directory.write_cluster(ClusterFile("single-process", options.region, zones_of(options.region), 1))
+        directory.write_cluster(
+            ClusterFile("single-process", options.region, zones_of(options.region), nodes_per_zone=1)
+        )
         directory.write_run(RunFile(endpoint, os.getpid(), is_single_process=True))
         await stack.enter_async_context(announced(host, port, directory.path))
-        await stack.enter_async_context(front.serving(await bind(f"{host}:{port}", shared=True)))
+        bound = await bind(f"{host}:{port}", shared=True)
+        await stack.enter_async_context(front.serving(bound))
         if console is not None:
             command = console.command(endpoint, options.region, directory.logs, {"PYTHONPATH": import_path()})
             child = Child(command, say, lambda: None)
             stack.push_async_callback(asyncio.wait, [start(child.run)])
             stack.push_async_callback(child.stop, CONSOLE_STOP_S)
-        yield front, Started(options.region, endpoint, directory.path, 3, False, None, console.link if console else "")
+        link = console.link if console else ""
+        started = Started(
+            options.region, endpoint, directory.path, nodes=3, enforces=False, certificates=None, console=link
+        )
+        yield front, started
 
 
 def prepare_process(options: ServerOptions, directory: DataDirectory | None = None) -> None:
-    """Set up logging, limits and the garbage collector. Call it before the first cluster, which it would pin."""
+    """Set up logging, limits and the garbage collector. Call it first: an existing cluster would never be freed."""
     configure_logging(options.router.log_format, options.router.log_level if directory else "error", "server")
     (terminal,) = logging.root.handlers
     terminal.setLevel(logging.ERROR)
     if directory is not None:
-        file = RotatingFileHandler(directory.logs / "launcher.log", "a", LOG_BYTES_MAX, 1, "utf-8", errors="replace")
+        file = RotatingFileHandler(
+            directory.logs / "launcher.log", maxBytes=LOG_BYTES_MAX, backupCount=1, encoding="utf-8", errors="replace"
+        )
         file.setFormatter(terminal.formatter)
         logging.root.addHandler(file)
     with suppress(OSError, ValueError):

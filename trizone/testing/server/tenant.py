@@ -1,4 +1,7 @@
-"""One temporary cluster of the test server, from its start to its end."""
+"""Runs a tenant: the temporary cluster that the test server keeps for one access key and region.
+
+A tenant may have a seed, the initial tables and items that the function `prepare` loads before any request is served.
+"""
 
 from __future__ import annotations
 
@@ -34,12 +37,15 @@ _log = logging.getLogger("trizone.single_process.tenant")  # its released name i
 
 
 def error_response(error: ApiError) -> HttpResponse:
-    """The answer to a request that no cluster has served."""
+    """Return the response to a request that no cluster has served."""
     return JsonProtocol("").encode_error(error, "0", Arns("", ""))
 
 
 class Tenant:
-    """It starts at once. Requests wait until it has its seed, and each is answered even if the cluster ends first."""
+    """One cluster of the test server. The constructor starts it in the background.
+
+    Requests wait until it has its seed, and each is answered even if the cluster ends first.
+    """
 
     def __init__(
         self,
@@ -55,17 +61,17 @@ class Tenant:
         self.is_idle = False
         """Whether it was cleared, and nobody has asked for it since."""
         self._options = options
-        self._due: Prepare | None = None
-        self._services: Services | None = None
+        self._due: Prepare | None = None  # the seed to load before the next POST or PUT
+        self._services: Services | None = None  # None while the cluster starts or loads a seed
         self._failure: ApiError | None = None
         self._loader: RouterClient | None = None
-        self._unanswered: dict[int, tuple[HttpRequest, Respond]] = {}
-        self._held: list[HttpRequest] = []
+        self._unanswered: dict[int, tuple[HttpRequest, Respond]] = {}  # by id(request)
+        self._held: list[HttpRequest] = []  # the requests that wait for the start or the seed
         self._stack = AsyncExitStack()
         self._starting = start(partial(self._start, clock, prepare, replies))
 
     async def services(self) -> Services:
-        """Wait for the start. Raises ApiError if it has failed, or the cluster has ended."""
+        """Return the services once they have started. Raises ApiError if that has failed, or the cluster has ended."""
         while not self._starting.done():
             await asyncio.wait([self._starting])
         if self._failure is not None:
@@ -79,7 +85,8 @@ class Tenant:
         self.is_idle = False  # a reset may have come since the request was routed here
         if self._due is not None and self._services is not None and request.method in (b"POST", b"PUT"):
             self._starting = start(partial(self._open, self._services, self._due))
-            self._services = self._due = None
+            self._services = None
+            self._due = None
         self._pass_on(request)
 
     def abandon(self, request: HttpRequest) -> None:
@@ -88,16 +95,17 @@ class Tenant:
             self._services.router.abandon(request)
 
     async def tables(self) -> dict[str, str]:
-        """The TableId of each user's table, by name. Raises ApiError."""
+        """Return the TableId of each user's table, by name. Raises ApiError."""
         return _table_ids(await self.services())
 
     async def delete_tables(self, names: Collection[str], prepare: Prepare | None) -> None:
-        """Delete them even if they are protected. The next request waits for `prepare`. Raises ApiError."""
+        """Delete these tables even if they are protected. The next request waits for `prepare`. Raises ApiError."""
         services = await self.services()
         await services.faults.end_transitions()
         catalog = services.router.catalog
         for name in names:
-            if (table := catalog.table(name)).deletion_protection:
+            table = catalog.table(name)
+            if table.deletion_protection:
                 unprotected = encode_table(replace(table, deletion_protection=False))
                 version = catalog.topology.tables[table.id].version
                 await catalog.changes.update_table(name, unprotected, table.schema_version, version)
@@ -110,7 +118,9 @@ class Tenant:
             return False
         if self.is_idle:
             return True
-        self.is_idle, self.seeded, self._due = True, set(), None
+        self.is_idle = True
+        self.seeded = set()
+        self._due = None
         return await self._services.clear()
 
     async def close(self) -> None:
@@ -124,7 +134,9 @@ class Tenant:
         await self._stack.aclose()
 
     async def _start(self, clock: AdvancingClock, prepare: Prepare | None, replies: UnsentReplies) -> None:
-        options, (key, region) = self._options, self.owner
+        options = self._options
+        key, region = self.owner
+        account = {"account_id": key} if re.fullmatch("[0-9]{12}", key) else {}  # such a key names an AWS account
         try:
             services = Services(
                 region,
@@ -132,12 +144,13 @@ class Tenant:
                 clock=clock,
                 replies=replies,
                 lazy_partitions=True,
-                router_settings=options.router_values | ({"account_id": key} if re.fullmatch("[0-9]{12}", key) else {}),
+                router_settings=options.router_values | account,
                 admin_settings=options.admin_values,
                 log_segment_bytes=LOG_SEGMENT_BYTES_MIN,
                 **options.node_values,
             )
-            await self._open(await self._stack.enter_async_context(services), prepare)
+            await self._stack.enter_async_context(services)
+            await self._open(services, prepare)
         except Exception as error:
             _log.exception("a cluster did not start")
             self._failure = validation(f"The test server could not start a cluster: {error}")
@@ -146,9 +159,11 @@ class Tenant:
     async def _open(self, services: Services, prepare: Prepare | None) -> None:
         """Load the seed, and then serve. Faults are meant for the test's requests, so the seed's go around them."""
         if prepare is not None and self._failure is None:
-            router, before = services.router, _table_ids(services).values()
+            router = services.router
+            before = _table_ids(services).values()
             self._loader = RouterClient(parse_endpoint(f"http://{router.address}"), {"AWS_REGION": self.owner.region})
-            had_faults, router.faults.active = router.faults.active, False
+            had_faults = router.faults.active
+            router.faults.active = False
             try:
                 with closing(self._loader):
                     await asyncio.to_thread(prepare, self._loader)
@@ -160,11 +175,14 @@ class Tenant:
         self._release()
 
     def _release(self) -> None:
-        held, self._held = self._held, []
+        """Pass on the requests that have waited for the start or the seed."""
+        held = self._held
+        self._held = []
         for request in held:
             self._pass_on(request)
 
     def _pass_on(self, request: HttpRequest) -> None:
+        """Give the request to the router, hold it until the cluster is ready, or answer it with an error."""
         if self._failure is not None:
             request.leave_intake()
             self._answer(request, error_response(self._failure))
@@ -178,9 +196,11 @@ class Tenant:
 
     def _answer(self, request: HttpRequest, answer: HttpResponse) -> None:
         if waiting := self._unanswered.pop(id(request), None):
-            waiting[1](answer)
+            _, respond = waiting
+            respond(answer)
 
 
 def _table_ids(services: Services) -> dict[str, str]:
     topology = services.router.catalog.topology
-    return {table.name: table.table_id for table in filter(None, map(topology.table_named, topology.table_names()))}
+    tables = (topology.table_named(name) for name in topology.table_names())
+    return {table.name: table.table_id for table in tables if table}

@@ -1,4 +1,7 @@
-"""The clusters of the test server: one for each owner, made on demand. All regions of an access key share a clock."""
+"""Creates and resets the test server's clusters, its tenants: one for each access key and region, made on demand.
+
+All regions of an access key share a clock, which tests can advance.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +29,8 @@ _REGION: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 
 @dataclass
 class _KeyState:
+    """The clusters of one access key. `prepare` fills each new one, and `turn` serializes resets and clock changes."""
+
     prepare: Prepare | None
     clock: AdvancingClock
     regions: dict[str, Tenant] = field(default_factory=dict)
@@ -33,20 +38,21 @@ class _KeyState:
 
 
 class Tenants:
-    """A `key` of "" means all keys. The methods raise ApiError."""
+    """All clusters of the server. A `key` of "" means all keys. The methods raise ApiError."""
 
     def __init__(self, options: ServerOptions) -> None:
         self.options = options
         self.replies = UnsentReplies()
         self._keys: dict[str, _KeyState] = {}
-        self._later_keys = _KeyState(options.prepare, AdvancingClock())
+        self._later_keys = _KeyState(options.prepare, AdvancingClock())  # the template for keys that are not yet known
 
     def __iter__(self) -> Iterator[Tenant]:
         return iter([tenant for state in self._keys.values() for tenant in state.regions.values()])
 
     def of(self, owner: Owner) -> Tenant:
-        """The owner's cluster, which may still be starting."""
-        key, region = owner.key or self.options.default_key, owner.region or self.options.region
+        """Return the owner's cluster, after creating it if necessary. It may still be starting."""
+        key = owner.key or self.options.default_key
+        region = owner.region or self.options.region
         state = self._state(key)
         if region not in state.regions:
             if not _REGION.fullmatch(region):
@@ -67,9 +73,15 @@ class Tenants:
             async with state.turn:
                 may_keep = prepare is None and not state.clock.offset and len(list(self)) <= KEPT_CLUSTERS_MAX
                 for region, tenant in list(state.regions.items()):
-                    if tenant not in spared and not (may_keep and await tenant.clear()):
+                    if tenant in spared:
+                        continue
+                    is_cleared = may_keep and await tenant.clear()
+                    if not is_cleared:
                         ending.append(state.regions.pop(region))
-                state.prepare, state.clock = prepare, state.clock if state.regions else AdvancingClock()
+                state.prepare = prepare
+                if not state.regions:
+                    state.clock = AdvancingClock()
+        # Forget the keys that no longer differ from the template.
         self._keys = {name: state for name, state in self._keys.items() if state != self._later_keys}
         if ending:
             while ending:
@@ -78,7 +90,8 @@ class Tenants:
 
     async def close(self) -> None:
         """End all clusters, and remove their folders."""
-        ending, self._keys = list(self), {}
+        ending = list(self)
+        self._keys = {}
         for tenant in ending:
             await tenant.close()
 

@@ -19,7 +19,7 @@ PASSED_ON: Final = (*FROM_KEYBOARD, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR
 
 
 async def run_command(command: Sequence[str], environment: dict[str, str]) -> int:
-    """Return the command's exit code, as a shell reports it. Raises CommandError."""
+    """Run the command, and return its exit code as a shell reports it. Raises CommandError."""
     has_terminal = _has_terminal()
     # Only in our process group can it read the terminal. In its own, signals also reach its children.
     program = start_program(command, environment, process_group=None if has_terminal else 0)
@@ -32,7 +32,10 @@ async def run_command(command: Sequence[str], environment: dict[str, str]) -> in
 
 def passed_signals() -> list[signal.Signals]:
     """Return the signals that are meant for the command. Under nohup, SIGHUP stays ignored."""
-    return [number for number in PASSED_ON if signal.getsignal(number) != signal.SIG_IGN or number != signal.SIGHUP]
+    numbers: list[signal.Signals] = list(PASSED_ON)
+    if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
+        numbers.remove(signal.SIGHUP)
+    return numbers
 
 
 def start_program(command: Sequence[str], environment: dict[str, str], **options: Any) -> subprocess.Popen[bytes]:
@@ -53,6 +56,7 @@ def _pass_on(program: subprocess.Popen[bytes], number: int, has_terminal: bool) 
 
 
 def _has_terminal() -> bool:
+    """Return whether standard input is a terminal that has this process in its foreground."""
     with suppress(OSError):
         return os.tcgetpgrp(0) == os.getpgrp()
     return False
