@@ -1,4 +1,8 @@
-"""Finds or creates the mapping for a function that runs outside the routers. All requests raise ApiError."""
+"""Finds or creates the event source mapping for a function that runs on the user's machine.
+
+As in Lambda, a mapping connects a table's stream to a function. Routers deliver the batches of ordinary mappings. Those
+of a `Local` one are delivered by its owner, the process that holds its lease. All requests raise ApiError.
+"""
 
 from __future__ import annotations
 
@@ -39,10 +43,11 @@ _MEMBERS: Final = {
     "parallelization": ("ParallelizationFactor", 1),
     "tumbling_window": ("TumblingWindowInSeconds", 0),
 }
+"""For each simple option: its member in Lambda's request, and Lambda's default."""
 
 
 def members_of(options: MappingOptions) -> dict[str, Any]:
-    """Every member that an update can change, with Lambda's default where there is no option."""
+    """Return every request member that an update can change, with Lambda's default where there is no option."""
     filters = options.get("filters", ())
     filters = [filters] if isinstance(filters, str | Mapping) else filters
     patterns = [each if isinstance(each, str) else json.dumps(each) for each in filters]
@@ -54,7 +59,7 @@ def members_of(options: MappingOptions) -> dict[str, Any]:
 
 
 def create(router: RouterClient, stream: str, function: str, options: MappingOptions) -> dict[str, Any]:
-    """A new mapping that routers leave alone."""
+    """Create a `Local` mapping, which routers do not serve, and return its description."""
     position = options.get("starting_position", "LATEST")
     return MappingClient(router).create(
         EventSourceArn=stream, FunctionName=function, StartingPosition=position, Local=True, **members_of(options)
@@ -62,14 +67,14 @@ def create(router: RouterClient, stream: str, function: str, options: MappingOpt
 
 
 def find(router: RouterClient, stream: str, function: str) -> dict[str, Any] | None:
-    """The mapping from this stream to this function."""
+    """Return the mapping from this stream to this function, or None."""
     return next(MappingClient(router).listed(EventSourceArn=stream, FunctionName=function), None)
 
 
 def stream_of(router: RouterClient, table: str, *, enable: bool = False, if_new: bool = False) -> str:
-    """The ARN of the table's enabled stream, or "". With `enable`, a table without one gets one with both images.
+    """Return the ARN of the table's enabled stream, or "".
 
-    `if_new` spares a table whose stream somebody has disabled.
+    With `enable`, a table without one gets one with both images. `if_new` limits that to tables that never had one.
     """
     described = router.call("DescribeTable", TableName=table)["Table"]
     if not described.get("StreamSpecification", {}).get("StreamEnabled"):
@@ -81,27 +86,27 @@ def stream_of(router: RouterClient, table: str, *, enable: bool = False, if_new:
 
 
 def table_of(mapping: Mapping[str, Any]) -> str:
-    """The name of the table that has or had the mapping's stream."""
+    """Return the name of the table that has or had the mapping's stream."""
     return str(mapping["EventSourceArn"].split("/")[1])
 
 
 def function_of(mapping: Mapping[str, Any]) -> str:
-    """With its version or alias."""
+    """Return the name of the mapping's function, with its version or alias."""
     return str(mapping["FunctionArn"].split(":", 6)[-1])
 
 
 def function_name_for(text: str) -> str:
-    """A valid name, such as app-handler for app.handler. A checksum stands for what a name cannot hold."""
+    """Return a valid function name, such as app-handler for app.handler. A long or unusual text adds a checksum."""
     is_plain = re.fullmatch(r"[A-Za-z0-9_./<>]{1,48}", text)
     name = re.sub(r"[^A-Za-z0-9_]+", "-", text)[-48:].strip("-") or "handler"
     return name if is_plain else f"{name}-{zlib.crc32(text.encode(errors='surrogatepass')):08x}"
 
 
 def this_process() -> str:
-    """How an owner's name begins."""
+    """Return the prefix of all owner names of this process."""
     return f"{socket.gethostname()}:{os.getpid()}/"
 
 
 def new_owner() -> str:
-    """A name for a lease that was never used."""
+    """Return a unique name under which this process can hold a mapping's lease."""
     return this_process() + secrets.token_hex(6)

@@ -1,4 +1,8 @@
-"""One process of a handler, which takes one call at a time. It ends with everything that it has started."""
+"""Runs one child process of a Lambda handler, which takes one call at a time.
+
+The process fetches events and posts results through its own Runtime API (`runtime_api.py`). It is killed together with
+every process that it has started.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ from trizone.testing.handlers.runtime_api import Invocation, RuntimeApi
 
 LOAD_S: Final = 30.0
 OUTPUT_BYTES_MAX: Final = 16 << 20
-"""From the beginning of one call to that of the next. A handler may print the largest event twice."""
+"""The most output from the beginning of one call to that of the next. A handler may print the largest event twice."""
 LINE_BYTES_MAX: Final = 256 << 10
 """A longer line is cut into several, as in CloudWatch Logs."""
 NEXT_REQUEST_S: Final = 1.0
@@ -30,18 +34,20 @@ LAST_OUTPUT_S: Final = 0.5
 
 
 class HandlerProcess(asyncio.SubprocessProtocol):
-    """`output` gets the lines that the process prints. `version` is that of the code when it started."""
+    """A handler's process. `output` gets the lines that it prints. `version` is that of the code when it started."""
 
     def __init__(self, handler: Handler, version: int, output: Callable[[list[str]], None]) -> None:
         self.version = version
         self.launch: Launch | None = None
-        self._handler, self._output = handler, output
+        self._handler = handler
+        self._output = output
         self._api = RuntimeApi(self._kill)
         self._process: asyncio.SubprocessTransport | None = None
         self._guard = ExitStack()
-        self._ended: asyncio.Future[str] = asyncio.Future()
+        self._ended: asyncio.Future[str] = asyncio.Future()  # gets the reason, which completes "The handler ..."
         self._drained: asyncio.Future[None] = asyncio.Future()
-        self._line, self._printed = b"", 0
+        self._line = b""  # the output since the last newline
+        self._printed = 0  # bytes since the latest call began
 
     @property
     def is_usable(self) -> bool:
@@ -49,9 +55,10 @@ class HandlerProcess(asyncio.SubprocessProtocol):
         return not self._ended.done()
 
     async def start(self, environment: Mapping[str, str]) -> None:
-        """Return once the handler is loaded. Raises HandlerError. In any case `close` must follow."""
+        """Start the process, and wait until it has loaded the handler. Raises HandlerError. Always `close` it."""
         try:
-            launch = self.launch = await asyncio.to_thread(Launch, self._handler, environment)
+            launch = await asyncio.to_thread(Launch, self._handler, environment)
+            self.launch = launch
             if launch.code.warning:
                 self._output([f"Warning: {launch.code.warning}"])
             await asyncio.get_running_loop().subprocess_exec(
@@ -75,15 +82,18 @@ class HandlerProcess(asyncio.SubprocessProtocol):
             raise posted_error(posted.body, self._handler, was_called=False)
 
     async def call(self, function_arn: str, event: bytes, request_id: str) -> bytes:
-        """The JSON that the handler returns. Raises HandlerError."""
-        seconds, self._printed = self._handler.timeout_s, 0
-        call = Invocation(request_id, function_arn, int((time.time() + seconds) * 1000), event)
+        """Call the handler with the event, and return its result as JSON. Raises HandlerError."""
+        self._printed = 0
+        seconds = self._handler.timeout_s
+        deadline_ms = int((time.time() + seconds) * 1000)
+        call = Invocation(request_id, function_arn, deadline_ms, event)
         self._api.offer(call)
         if not await self._await(call.posted, seconds, f"timed out after {seconds:g} s"):
             raise HandlerError(f"The handler {self._ended.result()}", was_called=call.is_taken)
         either: list[asyncio.Future[Any]] = [call.followed, self._ended]
         await asyncio.wait(either, timeout=NEXT_REQUEST_S, return_when=asyncio.FIRST_COMPLETED)
-        if (posted := call.posted.result()).is_error:
+        posted = call.posted.result()
+        if posted.is_error:
             raise posted_error(posted.body, self._handler, was_called=True)
         return posted.body
 
@@ -102,18 +112,18 @@ class HandlerProcess(asyncio.SubprocessProtocol):
                 self.launch.close()
             self._end_line()
 
-    async def _await(self, answer: asyncio.Future[Any], seconds: float, late: str) -> bool:
-        """Whether the answer came. If not, the process is killed."""
+    async def _await(self, answer: asyncio.Future[Any], seconds: float, timeout_reason: str) -> bool:
+        """Wait for the answer, and return whether it came in time. If not, kill the process."""
         try:
             await asyncio.wait([answer, self._ended], timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
         finally:
             if not answer.done():
-                self._kill(late)
+                self._kill(timeout_reason)
         self._end_line()
         return answer.done()
 
     def _kill(self, reason: str) -> None:
-        """Only once, because the id may later be another group's."""
+        """Record the reason and kill the process group, but only once, because its id may later be another group's."""
         if not self._ended.done():
             self._ended.set_result(reason)
             self._kill_group()
@@ -126,13 +136,14 @@ class HandlerProcess(asyncio.SubprocessProtocol):
 
     def _end_line(self) -> None:
         if self._line:
-            line, self._line = self._line, b""
+            line = self._line
+            self._line = b""
             self._output([line.decode(errors="replace")])
 
     # --- asyncio's callbacks ---
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The process runs."""
+        """Take charge of the new process, and kill it if it was stopped while it started."""
         assert isinstance(transport, asyncio.SubprocessTransport)
         self._process = transport
         self._guard.enter_context(guarding_group(transport.get_pid()))
@@ -140,7 +151,7 @@ class HandlerProcess(asyncio.SubprocessProtocol):
             self._kill_group()
 
     def pipe_data_received(self, _fd: int, data: bytes) -> None:
-        """It has printed."""
+        """Pass on the complete lines of the output, and kill a process that prints too much."""
         self._printed += len(data)
         if self._printed > OUTPUT_BYTES_MAX:
             self._kill(f"printed more than {OUTPUT_BYTES_MAX >> 20} MiB, and was stopped")
@@ -152,11 +163,11 @@ class HandlerProcess(asyncio.SubprocessProtocol):
             self._end_line()
 
     def process_exited(self) -> None:
-        """It has ended."""
+        """Record how the process has ended, and kill the rest of its group."""
         assert self._process is not None
         code = self._process.get_returncode() or 0
         self._kill(f"exited with code {code}" if code >= 0 else f"got the signal {-code} ({signal.strsignal(-code)})")
 
     def connection_lost(self, _error: Exception | None) -> None:
-        """It has ended, and all its output is read."""
+        """Note that the process has ended, and that all its output is read."""
         self._drained.set_result(None)

@@ -1,4 +1,7 @@
-"""Notices that a handler's code has changed: in its folder, its layers or its build, or a file of its bundle."""
+"""Notices that a Lambda handler's code has changed, so that its processes can be replaced.
+
+It polls the files in the handler's folder, in its layers and in its build, and those that went into its bundle.
+"""
 
 from __future__ import annotations
 
@@ -17,21 +20,22 @@ QUICK_S: Final = 0.02
 SLOW_PAUSE_S: Final = 1.0
 """A folder that takes longer than `QUICK_S` to read is read only this often, and others before every call."""
 LAYER_FILES_MAX: Final = 2_000
-"""A layer's packages are watched too, because its own code is often among them."""
+"""The most files watched in one layer. Its packages count too, because its own code is often among them."""
 
 
 class CodeWatch:
-    """It looks only when it is asked, so an idle handler costs nothing."""
+    """A watcher of one handler's files. It scans them only when it is asked, so an idle handler costs nothing."""
 
     def __init__(self, handler: Handler) -> None:
         self._handler = handler
-        self._version, self._valid_until = 0, 0.0
+        self._version = 0
+        self._valid_until = 0.0
         self._looking = asyncio.Lock()
-        self._bundled: dict[str, tuple[int, ...]] = {}
+        self._bundled: dict[str, tuple[int, ...]] = {}  # the last `_file_state` of each file from `include`
         self._bundled_edits = 0
 
     async def version(self) -> int:
-        """A number that differs after a change."""
+        """Return a number that changes whenever the code does."""
         async with self._looking:
             if time.monotonic() >= self._valid_until:
                 self._version, cost_s = await asyncio.to_thread(self._look)
@@ -41,10 +45,12 @@ class CodeWatch:
     def include(self, paths: Iterable[str]) -> None:
         """Watch these files from now on. That in itself is no change."""
         for path in islice(paths, max(0, ENTRIES_MAX - len(self._bundled))):
-            self._bundled.setdefault(path, _stamp(path))
+            self._bundled.setdefault(path, _file_state(path))
 
     def _look(self) -> tuple[int, float]:
-        began, handler = time.thread_time(), self._handler
+        """Scan the files. Return a hash of their states, and the CPU seconds that the scan took."""
+        began = time.thread_time()
+        handler = self._handler
         suffixes = SUFFIXES[handler.runtime] + (TYPESCRIPT if handler.runtime == "node" else ())
         places = ((handler.folder, handler.name), *handler.build.outputs)
         paths = [str(handler_file(name, folder, handler.runtime) or "") for folder, name in places]
@@ -54,13 +60,16 @@ class CodeWatch:
         for layer in handler.layers:
             paths += islice(source_paths(layer.folder, suffixes, skipped=()), LAYER_FILES_MAX)
         for path, known in self._bundled.copy().items():
-            if (stamp := _stamp(path)) != known:
-                self._bundled[path], self._bundled_edits = stamp, self._bundled_edits + 1
-        found = frozenset((path, _stamp(path)) for path in paths)
+            state = _file_state(path)
+            if state != known:
+                self._bundled[path] = state
+                self._bundled_edits += 1
+        found = frozenset((path, _file_state(path)) for path in paths)
         return hash((found, self._bundled_edits)), time.thread_time() - began
 
 
-def _stamp(path: str) -> tuple[int, ...]:
+def _file_state(path: str) -> tuple[int, ...]:
+    """Return the metadata that an edit changes, or () if the file is missing."""
     with suppress(OSError):
         status = os.stat(path)
         return status.st_mtime_ns, status.st_size, status.st_ino

@@ -1,4 +1,4 @@
-"""What a handler's process is started with: its command and its environment."""
+"""Finds a Lambda handler on the user's machine, and defines the command and environment of its processes."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ RESERVED_VARIABLES: Final = frozenset({
     "AWS_LAMBDA_RUNTIME_API", "AWS_REGION", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "LAMBDA_RUNTIME_DIR",
     "LAMBDA_TASK_ROOT",
 })  # fmt: skip
-"""Those that a function's configuration may not set, from Lambda's guide to environment variables."""
+"""The variables that a function's configuration may not set, from Lambda's guide to environment variables."""
 
 _RUNNERS: Final[Mapping[Runtime, str]] = {"python": "python_runner.py", "node": "node_runner.mjs"}
 _NOT_INHERITED: Final = ("AWS_", "AMAZON_", "_AWS_", "_LAMBDA_", "_X_AMZN_", "BOTO_", "LAMBDA_TASK_ROOT", "LC_")
@@ -76,26 +76,33 @@ class Handler:
 
     @property
     def command(self) -> list[str]:
-        """To be run in `folder`."""
+        """The command that starts a process of the handler, to be run in `folder`."""
         return [self.interpreter, str(Path(__file__).with_name(_RUNNERS[self.runtime]))]
 
     def environment(self, function_name: str, access: ClusterAccess, inherited: Mapping[str, str]) -> dict[str, str]:
-        """Nothing in it leads an SDK to the user's AWS account: no variable, no file and no metadata service."""
+        """Return the environment of the handler's process: the `inherited` one, with the variables that Lambda sets.
+
+        Nothing in it leads an SDK to the user's AWS account: no variable, no file and no metadata service.
+        """
         kept = {name: value for name, value in inherited.items() if not name.upper().startswith(_NOT_INHERITED)}
-        hosts = (kept.get("no_proxy") or kept.get("NO_PROXY"), "127.0.0.1", urlsplit(access.endpoint).hostname)
-        direct = "*" if hosts[0] == "*" else ",".join(filter(None, hosts))
-        trust = ("AWS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS") if access.ca_bundle else ()
+        inherited_no_proxy = kept.get("no_proxy") or kept.get("NO_PROXY")
+        hosts = (inherited_no_proxy, "127.0.0.1", urlsplit(access.endpoint).hostname)
+        no_proxy = "*" if inherited_no_proxy == "*" else ",".join(filter(None, hosts))
+        execution_env = {"AWS_EXECUTION_ENV": f"AWS_Lambda_{self.lambda_runtime}"} if self.lambda_runtime else {}
+        ca_variables = ("AWS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS") if access.ca_bundle else ()
         return {
             **kept,
             **NO_OTHER_KEYS,
-            **dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), access.region),
-            **dict.fromkeys(("no_proxy", "NO_PROXY"), direct),
-            **dict.fromkeys(trust, os.path.abspath(access.ca_bundle)),
+            "AWS_REGION": access.region,
+            "AWS_DEFAULT_REGION": access.region,
+            "no_proxy": no_proxy,
+            "NO_PROXY": no_proxy,
+            **dict.fromkeys(ca_variables, os.path.abspath(access.ca_bundle)),
             "AWS_ENDPOINT_URL": access.endpoint,
             "AWS_ACCESS_KEY_ID": access.key[0],
             "AWS_SECRET_ACCESS_KEY": access.key[1],
             "AWS_SESSION_TOKEN": "",
-            **({"AWS_EXECUTION_ENV": f"AWS_Lambda_{self.lambda_runtime}"} if self.lambda_runtime else {}),
+            **execution_env,
             "AWS_LAMBDA_FUNCTION_NAME": function_name,
             "AWS_LAMBDA_FUNCTION_VERSION": "$LATEST",
             "AWS_LAMBDA_FUNCTION_MEMORY_SIZE": str(self.memory_mb),
@@ -119,21 +126,27 @@ def find_handler(
     layers: Sequence[Layer] = (),
     build: Build | None = None,
 ) -> Handler:
-    """The handler, with the runtime of its file and that runtime's usual interpreter. Raises SetupError."""
+    """Return the handler with this name, after checking that it can be started. Raises SetupError.
+
+    By default it has the runtime of its file, and that runtime's usual interpreter.
+    """
     module, _, function = name.rpartition(".")
     if not module.strip("./") or not function or "/" in function or not name.isprintable():
         raise SetupError(f"The handler {name!r} is not FILE.FUNCTION, such as app.handler or src/index.handler.")
-    if (name.startswith(("/", "..")) and not (layers and name.startswith("/opt/"))) or "\\" in name:
+    is_in_layer = layers and name.startswith("/opt/")
+    if (name.startswith(("/", "..")) and not is_in_layer) or "\\" in name:
         raise SetupError(f"The handler {name} must be a path with slashes inside its folder; name that with --folder.")
     build = build or Build()
     if not os.path.isdir(folder) and not any(os.path.isdir(each) for each, _ in build.outputs):
         raise SetupError(f"There is no folder {folder}; if a build writes it, run that first.")
     folder = folder.resolve()
-    if name.endswith(sum(SUFFIXES.values(), TYPESCRIPT)) and os.path.isfile(folder / name):
+    source_suffixes = SUFFIXES["python"] + SUFFIXES["node"] + TYPESCRIPT
+    if name.endswith(source_suffixes) and os.path.isfile(folder / name):
         raise SetupError(f"The handler {name} is a file; name its function, as in {module}.handler.")
     runtime = runtime or _runtime_of(name, folder)
     code = choose_code(name, folder, runtime or "node", build)
     file = code.entry or handler_file(code.name, code.folder, runtime or "node")
+    # Without a file, Python may still import the module from elsewhere, and Node from a layer or a package.
     if not file and runtime != "python" and not (runtime and (layers or _is_package(name, folder))):
         kinds = ".js, .mjs, .cjs or .ts" if runtime else ".py, .js, .mjs, .cjs or .ts"
         raise SetupError(f"{folder} has no file {module}{kinds} for the handler {name}; build it, or name its folder.")
@@ -149,7 +162,9 @@ def _runtime_of(name: str, folder: Path) -> Runtime | None:
     found = [each for each in SUFFIXES if handler_file(name, folder, each)]
     if len(found) > 1:
         raise SetupError(f"{folder} has both Python and JavaScript for the handler {name}; name the runtime.")
-    return found[0] if found else "node" if _is_package(name, folder) else None
+    if found:
+        return found[0]
+    return "node" if _is_package(name, folder) else None
 
 
 def _is_package(name: str, folder: Path) -> bool:
@@ -167,8 +182,11 @@ def _is_utf16(file: Path) -> bool:
 
 
 def _python_for(folder: Path) -> str:
-    """That of the folder's virtual environment, of the active one, or Trizone's."""
+    """Return the Python of the folder's virtual environment, of the active one, or Trizone's."""
     for environment in (folder / ".venv", os.environ.get("VIRTUAL_ENV")):
-        if environment and os.path.exists(python := Path(environment, "bin", "python")):
+        if not environment:
+            continue
+        python = Path(environment, "bin", "python")
+        if os.path.exists(python):
             return str(python)
     return sys.executable

@@ -1,4 +1,4 @@
-"""Why a call of a handler failed, in words for its author."""
+"""Explains to its author why a call of a Lambda handler failed, with advice if a module is missing."""
 
 from __future__ import annotations
 
@@ -19,37 +19,49 @@ _MISSING_MODULE: Final = re.compile(r"No module named '|Cannot find (?:module|pa
 
 
 class HandlerError(Exception):
-    """The text is one line, and `details` are further ones. Unless `was_called`, the handler never saw the event."""
+    """A handler's failure to load, or to handle an event.
+
+    The text is one line, and `details` are further ones. Unless `was_called`, the handler never saw the event.
+    """
 
     def __init__(self, text: str, details: Sequence[str] = (), *, was_called: bool) -> None:
         super().__init__(text)
-        self.details, self.was_called = details, was_called
+        self.details = details
+        self.was_called = was_called
 
     def outcome(self, request_id: str) -> Raised | NotCalled:
-        """For the consumer."""
+        """Return this failure as a batch's outcome, for the stream's consumer."""
         return Raised(str(self), request_id) if self.was_called else NotCalled(str(self))
 
 
 def posted_error(body: bytes, handler: Handler, *, was_called: bool) -> HandlerError:
-    """The error that a process has posted to the Runtime API."""
+    """Parse the error that a handler's process has posted to Lambda's Runtime API."""
     try:
         posted = json.loads(body)  # orjson refuses lone surrogates
         text = f"{posted.get('errorType') or 'Error'}: {posted.get('errorMessage') or ''}".removesuffix(": ")
         trace = "\n".join(str(each).rstrip() for each in posted.get("stackTrace") or ())
     except (ValueError, AttributeError, TypeError, RecursionError):
-        text, trace = body.decode(errors="replace").strip() or "Error", ""
+        text = body.decode(errors="replace").strip() or "Error"
+        trace = ""
     first, *details = f"{text}\n{trace}".encode(errors="backslashreplace").decode().splitlines()
     if missing := _MISSING_SDK.search(text):
-        install = [handler.interpreter, "-m", "pip", "install", "boto3"]
-        folder = handler.project or handler.folder
-        package = next((each for each in (folder, *folder.parents) if os.path.isfile(each / "package.json")), folder)
-        command = shlex.join(install if missing[1] else ["npm", "install", "--prefix", str(package), missing[2]])
+        command = _install_command(handler, npm_package=missing[2])
         details.append(f"Lambda's runtimes include the AWS SDK, but here it must be installed: {command}")
     elif _MISSING_MODULE.search(text):
-        top, place = ("python", "python") if handler.runtime == "python" else ("nodejs", "nodejs/node_modules")
+        place = "python" if handler.runtime == "python" else "nodejs/node_modules"
+        top = place.partition("/")[0]
         details += [
             f"The layer {each.archive or each.folder} has no folder {top}; Lambda looks for its modules in {place}/."
             for each in handler.layers
             if each.prefix != top and not os.path.isdir(each.folder / top)
         ]
     return HandlerError(first, details, was_called=was_called)
+
+
+def _install_command(handler: Handler, npm_package: str | None) -> str:
+    """Return the shell command that installs this npm package for the handler, or else boto3."""
+    if npm_package is None:
+        return shlex.join([handler.interpreter, "-m", "pip", "install", "boto3"])
+    folder = handler.project or handler.folder
+    root = next((each for each in (folder, *folder.parents) if os.path.isfile(each / "package.json")), folder)
+    return shlex.join(["npm", "install", "--prefix", str(root), npm_package])

@@ -1,4 +1,9 @@
-"""Keeps one table's changes going to one sink: finds the mapping, runs its consumer, and follows a new stream."""
+"""Delivers one table's changes to a function on the user's machine, and moves on when the table gets a new stream.
+
+A mapping is Lambda's event source mapping, which connects a stream to a function and has its checkpoint. A consumer
+reads the stream through a host, its interface to the cluster, and gives the batches to a sink, which calls the
+function. This module finds or creates the mapping, runs the consumer, and tells the user what holds up the delivery.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +50,7 @@ class Subscription:
 
 
 class FollowerObserver(Protocol):
-    """Is told what the user should know about the delivery."""
+    """A listener for what the user should know about the delivery."""
 
     def say(self, text: str) -> None:
         """Show a change of the delivery's state."""
@@ -55,26 +60,40 @@ class FollowerObserver(Protocol):
 
 
 class Follower:
-    """Call `attach` and then `run`. A mapping that is not `Local` is somebody else's, and is never changed."""
+    """The delivery of one subscription. Call `attach` and then `run`.
+
+    The mappings that it creates are marked `Local`. Any other is somebody else's, and is never changed.
+    """
 
     def __init__(
         self, wanted: Subscription, router: RouterClient, hosts: HostConnection, observer: FollowerObserver
     ) -> None:
         self.mapping: dict[str, Any] = {}
-        self._wanted, self._router, self._hosts, self._observer = wanted, router, hosts, observer
+        self._wanted = wanted
+        self._router = router
+        self._hosts = hosts
+        self._observer = observer
         self._client = MappingClient(router)
         self._last_error = ""
 
     async def attach(self) -> str:
-        """Find, update or create the mapping, and say how it begins. Raises ApiError and CommandError."""
-        wanted, options = self._wanted, self._wanted.options
+        """Find, update or create the mapping, and return a sentence on where it starts reading.
+
+        Raises ApiError and CommandError.
+        """
+        wanted = self._wanted
+        options = wanted.options
         if wanted.uuid is not None:
             found = await self._named(wanted.uuid)
-        elif not (stream := await self._stream()):
-            raise CommandError(f"The table {wanted.table} has no stream; enable one, or add --enable-stream.", code=1)
-        elif (existing := await _in_thread(attachment.find, self._router, stream, wanted.function)) is None:
-            return await self._create(stream, options)
         else:
+            stream = await self._stream()
+            if not stream:
+                raise CommandError(
+                    f"The table {wanted.table} has no stream; enable one, or add --enable-stream.", code=1
+                )
+            existing = await _in_thread(attachment.find, self._router, stream, wanted.function)
+            if existing is None:
+                return await self._create(stream, options)
             found = existing
         if found.get("Local") and wanted.uuid is None:
             found = await self._with_options(found)
@@ -109,17 +128,21 @@ class Follower:
         return listed[0]
 
     async def _with_options(self, mapping: dict[str, Any]) -> dict[str, Any]:
+        """Update the mapping to the wanted options, and return it. Raises CommandError if another process runs it."""
         members = attachment.members_of(self._wanted.options)
         if all(mapping.get(name, {}) == value for name, value in members.items()):
             return mapping
-        if (status := await _in_thread(self._client.status, mapping["UUID"]))["OwnerIsAlive"]:
+        status = await _in_thread(self._client.status, mapping["UUID"])
+        if status["OwnerIsAlive"]:
             owner = status["Owner"].partition("/")[0]
             advice = "stop it and wait a few seconds, or choose another name with --function"
             raise CommandError(f"The process {owner} runs this mapping with other options; {advice}.", code=1)
         return await _in_thread(self._client.update, mapping["UUID"], **members)
 
     async def _stream(self) -> str:
-        table, enable = self._wanted.table, self._wanted.enable_stream
+        """Return the ARN of the table's stream, after enabling one if that is wanted, or ""."""
+        table = self._wanted.table
+        enable = self._wanted.enable_stream
         return await _in_thread(attachment.stream_of, self._router, table, enable=enable, if_new=bool(self.mapping))
 
     async def _create(self, stream: str, options: MappingOptions) -> str:
@@ -135,7 +158,7 @@ class Follower:
         return "It gets the changes from now on." if is_latest else "It begins with the stream's oldest record."
 
     async def _retire(self, uuid: str) -> None:
-        """Delete the mapping of an earlier stream, unless that loses something."""
+        """Delete the mapping of an earlier stream, unless it has waiting or dropped records."""
         host = self._host(uuid)
         try:
             progress = await host.load()
@@ -149,7 +172,7 @@ class Follower:
             await self._reporting_errors(partial(_in_thread, self._client.delete, uuid))
 
     async def _follow(self) -> str:
-        """Switch to the mapping of the table's current stream, and say how it begins. Return "" without a stream."""
+        """Switch to the mapping of the table's current stream, and return where it starts, or "" without a stream."""
         if not (stream := await self._stream()):
             return ""
         if found := await _in_thread(attachment.find, self._router, stream, self._wanted.function):
@@ -160,7 +183,7 @@ class Follower:
     # --- watching ---
 
     async def _watch(self, host: Host, consumer: StreamConsumer, running: asyncio.Task[Any]) -> None:
-        """Say what keeps batches from coming. Returns once there is another stream to follow."""
+        """Report what holds up the delivery, until there is another stream to follow."""
         while True:
             if running.done():
                 tasks.unwrap(running.result())
@@ -188,12 +211,16 @@ class Follower:
         return ""
 
     async def _successor(self, *, is_deleted: bool) -> str:
-        wanted, mapping = self._wanted, self.mapping
+        """Return the stream to follow after the mapping or its stream has ended, or report why not and return ""."""
+        wanted = self._wanted
+        mapping = self.mapping
         stream: str | None
         if wanted.uuid is not None:
-            stream, is_own = mapping["EventSourceArn"], True
+            stream = mapping["EventSourceArn"]
+            is_own = True
         else:
-            stream, is_own = await _unless_missing(self._stream()), bool(mapping.get("Local"))
+            stream = await _unless_missing(self._stream())
+            is_own = bool(mapping.get("Local"))
         if stream and (is_deleted or stream != mapping["EventSourceArn"]):
             if is_own and stream == mapping["EventSourceArn"]:
                 raise CommandError("The mapping was deleted.", code=1)
@@ -219,15 +246,19 @@ class Follower:
             return None
 
     def _report(self, error_text: str) -> None:
+        """Tell the user of a problem, unless it is the same as before. "" means that it is over."""
         if error_text != self._last_error:
             self._last_error = error_text
             self._observer.say(error_text or "Delivering again.")
 
     def _host(self, uuid: str) -> Host:
+        """Return the mapping's host, which also tells the observer of dropped records."""
+
         async def send(method: str, body: bytes) -> bytes:
             answer = await self._hosts.send(uuid, method, body)
             if method == Host.add_failure.__name__:
-                self._observer.dropped(*msgspec.json.decode(body, type=tuple[Failure]))
+                (failure,) = msgspec.json.decode(body, type=tuple[Failure])
+                self._observer.dropped(failure)
             return answer
 
         return RemoteHost(send)

@@ -1,4 +1,7 @@
-"""The functions that tests have added to an in-process cluster, and waiting for all its mappings.
+"""Runs the trigger functions that tests add to an in-process cluster, and waits until they have handled all writes.
+
+A mapping is Lambda's event source mapping, which connects a table's stream to a function. It has caught up when its
+progress, the saved checkpoints, has reached the end of a listing of the stream's shards.
 
 This runs on the cluster's loop, and calls its router directly.
 """
@@ -42,6 +45,8 @@ class Problem(NamedTuple):
 
 @dataclass
 class _Watched:
+    """A mapping that a wait observes. `listing` fixes the records that it must handle."""
+
     mapping: EventSourceMapping
     host: MappingHost
     progress: MappingProgress
@@ -53,14 +58,15 @@ class _Watched:
 
 
 class ClusterFunctions:
-    """It lasts as long as the router: until the cluster is reset or closed."""
+    """The trigger functions of one cluster. They last as long as the router: until the cluster is reset or closed."""
 
     def __init__(self, router: RouterTriggers) -> None:
         self.is_closed = False
         self._router = router
         self._sinks: dict[str, ThreadSink] = {}
         self._consumers: list[StreamConsumer] = []
-        self._shared, self._tasks = SharedLimits(), Tasks()
+        self._shared = SharedLimits()
+        self._tasks = Tasks()
         self._reported: dict[str, tuple[MappingProgress, set[str]]] = {}
         """By mapping: its progress, and the ids of its failures, at the last report."""
 
@@ -74,7 +80,8 @@ class ClusterFunctions:
         mapping = MAPPINGS.get(context.catalog.topology.records, uuid)
         if mapping and not mapping.local and context.settings.lambda_endpoint:
             raise ValueError("the router sends this mapping's batches to lambda_endpoint")
-        sink = self._sinks[uuid] = ThreadSink(function, timeout_s)
+        sink = ThreadSink(function, timeout_s)
+        self._sinks[uuid] = sink
         consumer = StreamConsumer(self._router.host(uuid), sink, context.clock, new_owner, self._shared)
         self._consumers.append(consumer)
 
@@ -94,9 +101,13 @@ class ClusterFunctions:
         await asyncio.gather(*(each.close() for each in self._consumers))
 
     async def wait(self, seconds: float, cascade: bool) -> Problem | None:
-        """Return once all enabled mappings have caught up, or with the oldest failure that was not reported yet."""
+        """Wait until all enabled mappings have caught up. With `cascade`, that includes the functions' own writes.
+
+        Return the oldest failure that was not reported yet, or else the timeout, or else None.
+        """
         watched: dict[str, _Watched] = {}
-        is_late, rounds = True, 0
+        is_late = True
+        rounds = 0
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds) as limit:
                 while await self._catch_up(watched, limit) and cascade:
@@ -104,38 +115,46 @@ class ClusterFunctions:
                 is_late = False
         if self.is_closed:
             return Problem("The cluster was reset or closed during the wait")
-        if failed := next(filter(self._has_news, watched.values()), None):
+        if failed := next(filter(self._has_new_failures, watched.values()), None):
             return await self._failure(failed)
         return self._timeout(list(watched.values()), seconds, rounds) if is_late else None
 
     async def _catch_up(self, watched: dict[str, _Watched], limit: asyncio.Timeout) -> bool:
-        """Wait for the writes until now. False if none was waiting.
+        """Wait until the writes made so far are handled. Return whether there was anything to wait for.
 
         All progress is read before any listing. A function's writes precede its checkpoint, so they are then listed.
         """
-        pause_s, loop, has_waited, unlisted = PAUSE_MIN_S, asyncio.get_running_loop(), False, True
+        pause_s = PAUSE_MIN_S
+        loop = asyncio.get_running_loop()
+        has_waited = False
+        unlisted = True  # until the shards of all mappings have been listed
         while not self.is_closed:
             try:
                 await self._load(watched, anew=unlisted)
                 for each in watched.values():
                     if each.is_behind:
-                        await self._look(each)
+                        await self._update_is_behind(each)
                 unlisted = False
                 if not any(each.is_behind for each in watched.values()):
                     return has_waited
             except ApiError:
                 pass  # an outage, which may end in time
-            if any(map(self._has_news, watched.values())) and not limit.expired():
+            if any(map(self._has_new_failures, watched.values())) and not limit.expired():
                 limit.reschedule(min(limit.when() or 0.0, loop.time() + AFTER_ERROR_S))
             await asyncio.sleep(pause_s)
-            pause_s, has_waited = min(PAUSE_MAX_S, 1.5 * pause_s), True
+            pause_s = min(PAUSE_MAX_S, 1.5 * pause_s)
+            has_waited = True
         return False
 
     async def _load(self, watched: dict[str, _Watched], *, anew: bool) -> None:
+        """Refresh the progress in `watched`, and drop deleted mappings. With `anew`, start over with all mappings."""
         mappings = MAPPINGS.all(self._router.context.catalog.topology.records)
-        for uuid in list(watched | mappings if anew else watched):
-            mapping, host = mappings.get(uuid), self._router.host(uuid)
-            if mapping is None or (progress := await host.load()) is None:
+        uuids = list(watched | mappings) if anew else list(watched)
+        for uuid in uuids:
+            mapping = mappings.get(uuid)
+            host = self._router.host(uuid)
+            progress = None if mapping is None else await host.load()
+            if mapping is None or progress is None:
                 watched.pop(uuid, None)
             elif anew:
                 watched[uuid] = _Watched(mapping, host, progress, is_behind=mapping.enabled)
@@ -143,7 +162,7 @@ class ClusterFunctions:
                 watched[uuid].progress = progress
                 watched[uuid].is_behind &= mapping.enabled
 
-    async def _look(self, each: _Watched) -> None:
+    async def _update_is_behind(self, each: _Watched) -> None:
         try:
             each.listing = each.listing or await each.host.shards()
             each.is_behind = bool(await first_waiting(each.host, each.progress, each.listing))
@@ -152,25 +171,35 @@ class ClusterFunctions:
                 raise
             each.is_behind = False  # the stream is gone
 
-    def _has_news(self, each: _Watched) -> bool:
-        return each.progress.failures > self._reported.get(each.mapping.uuid, _NONE_REPORTED)[0].failures
+    def _has_new_failures(self, watched: _Watched) -> bool:
+        reported, _ = self._reported.get(watched.mapping.uuid, _NONE_REPORTED)
+        return watched.progress.failures > reported.failures
 
     async def _failure(self, each: _Watched) -> Problem:
-        uuid, failures = each.mapping.uuid, []
+        """Describe the mapping's new failures, and mark them as reported."""
+        uuid = each.mapping.uuid
+        failures = []
         before, known = self._reported.get(uuid, _NONE_REPORTED)
         with suppress(ApiError):
             failures = await each.host.rows.failures(ERRORS_KEPT)
         self._reported[uuid] = each.progress, {failure.id for failure in failures}
-        new, errors = [failure for failure in reversed(failures) if failure.id not in known], self._errors(each)
+        new = [failure for failure in reversed(failures) if failure.id not in known]
+        errors = self._errors(each)
         dropped = each.progress.dropped - before.dropped
         text = f"{each} has dropped {counted(dropped, 'record')}" if dropped else f"{each} has failed"
         error = next((errors[failure.request_id] for failure in new if failure.request_id in errors), None)
-        return Problem(text if error else f"{text}: {(new and new[0].error) or each.progress.error}", error)
+        if not error:
+            oldest_message = new[0].error if new else ""
+            text += f": {oldest_message or each.progress.error}"
+        return Problem(text, error)
 
     def _timeout(self, watched: list[_Watched], seconds: float, rounds: int) -> Problem:
-        lines, error = [f"Triggers have not handled all writes within {seconds:g} s."], None
+        """Describe a timeout, with a line for each mapping that is still behind."""
+        lines = [f"Triggers have not handled all writes within {seconds:g} s."]
+        error: BaseException | None = None
         for each in watched:
-            sink, progress = self._sinks.get(each.mapping.uuid), each.progress
+            sink = self._sinks.get(each.mapping.uuid)
+            progress = each.progress
             if not each.is_behind:
                 continue
             if progress.error and progress.result != OK:
@@ -180,7 +209,8 @@ class ClusterFunctions:
                 advice = f"set lambda_endpoint, or add a function with function_name={each.mapping.function_name!r}"
                 lines.append(f"{each} is run by nobody: {advice}.")
             else:
-                lines.append(f"{each} is behind{(sink and sink.place()) or '.'}")
+                stack_trace = sink.place() if sink else ""
+                lines.append(f"{each} is behind{stack_trace or '.'}")
         if rounds > 1:
             lines.append(
                 "New writes keep coming. If no function writes to its own table without end, pass cascade=False."
@@ -188,4 +218,6 @@ class ClusterFunctions:
         return Problem("\n".join(lines), error, is_timeout=True)
 
     def _errors(self, each: _Watched) -> dict[str, BaseException]:
-        return sink.errors if (sink := self._sinks.get(each.mapping.uuid)) else {}
+        """Return the function's exceptions by request id, if it runs in this process."""
+        sink = self._sinks.get(each.mapping.uuid)
+        return sink.errors if sink else {}

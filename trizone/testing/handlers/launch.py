@@ -1,4 +1,8 @@
-"""Prepares what one process of a handler starts with: its code, its layers and its search paths."""
+"""Prepares what one process of a Lambda handler starts with: its code, its layers and its search paths.
+
+Lambda has the code in /var/task and the layers in /opt, so search paths that name those are rewritten to local folders.
+The process runs `python_runner.py` or `node_runner.mjs`, which read their settings as JSON from one variable.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,7 @@ import json
 import os
 import secrets
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -23,10 +27,14 @@ _SEARCH_PATHS: Final = frozenset(("PATH", "NODE_PATH", "PYTHONPATH"))
 
 
 class Launch:
-    """Creating it reads and writes files, and raises SetupError and OSError. It writes only to a temporary folder."""
+    """The `code` and `environment` of one process.
+
+    The constructor reads and writes files, and raises SetupError and OSError. It writes only to a temporary folder.
+    """
 
     def __init__(self, handler: Handler, environment: Mapping[str, str]) -> None:
-        self.code = code = choose_code(handler.name, handler.folder, handler.runtime, handler.build)
+        code = choose_code(handler.name, handler.folder, handler.runtime, handler.build)
+        self.code = code
         self._scratch: TemporaryDirectory[str] | None = None
         today = time.strftime("%Y/%m/%d", time.gmtime())
         self.environment = {
@@ -36,27 +44,27 @@ class Launch:
             **node_preload(environment),
             "_HANDLER": code.name,
         }
-        layered, libraries = list[str](), list(map(str, handler.libraries))
+        layered: list[str] = []  # the layers' folders of modules
+        libraries = [str(folder) for folder in handler.libraries]
         settings: dict[str, Any] = {
             "refusesCallbacks": StrictRule.CALLBACK_ON_NODE_24 in handler.strict_rules,
             "waitsForKept": StrictRule.KEPT_OPEN_AFTER_CALLBACK in handler.strict_rules,
         }
-        for name in self.environment.keys() & _SEARCH_PATHS:
-            self._set_paths(
-                name, *(in_code(each, str(code.folder)) for each in self.environment[name].split(os.pathsep))
-            )
+        self._rewrite_search_paths(lambda path: in_code(path, str(code.folder)))
         if handler.layers:
-            merge_layers(handler.layers, opt := self._path("opt"))
-            layered, settings["opt"] = module_folders(opt, handler.runtime, handler.lambda_runtime), str(opt)
+            opt = self._path("opt")
+            merge_layers(handler.layers, opt)
+            layered = module_folders(opt, handler.runtime, handler.lambda_runtime)
+            settings["opt"] = str(opt)
             settings["layers"] = [os.path.realpath(each.folder) for each in handler.layers]
-            for name in self.environment.keys() & _SEARCH_PATHS:
-                self._set_paths(name, *(relocated(each, opt) for each in self.environment[name].split(os.pathsep)))
+            self._rewrite_search_paths(lambda path: relocated(path, opt))
             self._set_paths("PATH", self.environment.get("PATH", os.defpath), str(opt / "bin"))
         if code.entry:
-            libraries[:0] = map(str, node_libraries(code.entry.parent))
+            libraries = [str(folder) for folder in node_libraries(code.entry.parent)] + libraries
+            compiler = {"esbuild": str(code.esbuild)} if code.esbuild else {"typescript": str(code.typescript)}
             settings["bundle"] = {
                 "entry": str(code.entry),
-                **({"esbuild": str(code.esbuild)} if code.esbuild else {"typescript": str(code.typescript)}),
+                **compiler,
                 "options": handler.build.options or {},
                 "folder": str(self._path("")),
             }
@@ -79,8 +87,14 @@ class Launch:
             self._scratch.cleanup()
 
     def _path(self, name: str) -> Path:
+        """Return a path in the temporary folder, which is created on first use."""
         self._scratch = self._scratch or TemporaryDirectory(prefix="trizone-handler-", ignore_cleanup_errors=True)
         return Path(self._scratch.name, name)
+
+    def _rewrite_search_paths(self, rewrite: Callable[[str], str]) -> None:
+        for name in self.environment.keys() & _SEARCH_PATHS:
+            paths = [rewrite(path) for path in self.environment[name].split(os.pathsep)]
+            self._set_paths(name, *paths)
 
     def _set_paths(self, name: str, *paths: str) -> None:
         self.environment[name] = os.pathsep.join(filter(None, paths))

@@ -46,13 +46,17 @@ def open_layer(path: Path, prefix: str, scratch: Path) -> Layer:
 
 def merge_layers(layers: Sequence[Layer], target: Path) -> None:
     """Make `target` a folder of links to the layers' content. As on Lambda, a later file replaces an earlier one."""
-    found: defaultdict[str, list[Path]] = defaultdict(list)
-    for folder, prefix, _ in (each for each in layers if each.folder.is_dir()):
-        for name, path in {prefix: folder}.items() if prefix else ((each.name, each) for each in folder.iterdir()):
+    found: defaultdict[str, list[Path]] = defaultdict(list)  # the sources of each entry of `target`
+    for folder, prefix, _ in layers:
+        if not folder.is_dir():
+            continue
+        entries = {prefix: folder} if prefix else {each.name: each for each in folder.iterdir()}
+        for name, path in entries.items():
             found[name] = [*found[name], path] if path.is_dir() else [path]
     target.mkdir()
     for name, paths in found.items():
-        if len(folders := list(dict.fromkeys(each.resolve() for each in paths if each.is_dir()))) > 1:
+        folders = list(dict.fromkeys(each.resolve() for each in paths if each.is_dir()))
+        if len(folders) > 1:
             merge_layers([Layer(each) for each in folders], target / name)
         else:
             (target / name).symlink_to(paths[-1])
@@ -60,7 +64,8 @@ def merge_layers(layers: Sequence[Layer], target: Path) -> None:
 
 def module_folders(opt: Path, language: str, lambda_runtime: str) -> list[str]:
     """Return where a runtime such as python3.12 looks for modules in layers, as Lambda's guide lists it."""
-    version = found[0] if (found := re.search(r"\d+(\.\d+)?", lambda_runtime)) else "[0-9]*"
+    found = re.search(r"\d+(\.\d+)?", lambda_runtime)
+    version = found[0] if found else "[0-9]*"
     if language == "python":
         patterns = (f"python/lib/python{version}/site-packages", "python")
     else:
@@ -71,6 +76,8 @@ def module_folders(opt: Path, language: str, lambda_runtime: str) -> list[str]:
 def relocated(path: str, opt: Path) -> str:
     """Return where the layers have a path of /opt. What they lack, such as /opt/homebrew, stays as it is."""
     parts = Path(path).parts
-    is_theirs = parts[:2] == ("/", "opt") and os.path.lexists(opt.joinpath(*parts[2:3]))
-    theirs = opt.joinpath(*parts[2:])
-    return str(theirs) if is_theirs and (os.path.exists(theirs) or not os.path.exists(path)) else path
+    top_entry = opt.joinpath(*parts[2:3])
+    if parts[:2] != ("/", "opt") or not os.path.lexists(top_entry):
+        return path
+    in_layers = opt.joinpath(*parts[2:])
+    return str(in_layers) if os.path.exists(in_layers) or not os.path.exists(path) else path

@@ -5,8 +5,10 @@ import { createRequire } from "node:module";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
 
+// A failed build is tried again with its missing packages as external ones, or as an ES module.
 const ROUNDS_MAX = 4;
 
+// Converts esbuild's failure into a SyntaxError whose stack has the offending lines.
 function buildError({ errors, message }) {
   const error = new SyntaxError(errors?.[0]?.text ?? message);
   const lines = (errors ?? []).flatMap(({ location: at, text }) =>
@@ -28,8 +30,17 @@ export async function bundle({ entry, esbuild: installed, options, folder }) {
     try {
       const { metafile } = await esbuild.build({
         ...options,
-        ...{ entryPoints: [entry], outfile, format, external, bundle: true, metafile: true, logLevel: "silent" },
-        ...{ platform: "node", target: `node${process.versions.node}`, sourcemap: true, sourcesContent: false },
+        entryPoints: [entry],
+        outfile,
+        format,
+        external,
+        bundle: true,
+        metafile: true,
+        logLevel: "silent",
+        platform: "node",
+        target: `node${process.versions.node}`,
+        sourcemap: true,
+        sourcesContent: false,
         define: { ...Object.fromEntries(defined), ...options.define },
       });
       const own = Object.keys(metafile.inputs).filter((name) => !name.includes("node_modules/"));

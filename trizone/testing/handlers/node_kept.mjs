@@ -1,15 +1,21 @@
 // Tells the timers and connections that a handler keeps open from the work that is pending after its callback.
 //
-// Kept are an interval or connection that is older than the call, and whatever comes from the same line of code as
-// something that outlasted an earlier call's time. A connection that waits for a reply is pending work all the same.
+// After a handler's callback, node_runner.mjs waits until the event loop is idle, as Lambda does. A resource that is
+// kept open on purpose, such as a connection pool, would prevent that, so this module releases it with `unref`.
+//
+// A resource counts as kept if it is an interval or connection that is older than the call, or if it has the same
+// origin as one that was still open at an earlier call's timeout. A connection that waits for a reply is pending work
+// all the same.
 
 import { createHook } from "node:async_hooks";
 
-const open = new Map();
-const released = new Set();
-const [keptOrigins, unansweredOrigins] = [new Set(), new Set()];
-const answeredBytes = new WeakMap();
+const open = new Map(); // by async id: each resource, with the stack trace of its creation
+const released = new Set(); // the resources on which this module has called `unref`
+const keptOrigins = new Set();
+const unansweredOrigins = new Set(); // the kept origins whose connections never got their reply
+const answeredBytes = new WeakMap(); // by socket: how much it had written when it last read
 
+// Starts to record the resources that can keep the event loop alive.
 export function trackResources() {
   createHook({
     init(id, type, _, resource) {
@@ -24,12 +30,16 @@ export function trackResources() {
   }).enable();
 }
 
+// Returns a resource's origin: its type, its delay if it is a timer, and the line of code that has created it.
 function originOf(entry) {
-  const isTheirs = (line) => !/node:|node_kept\.mjs/.test(line);
-  entry.origin ??= [entry.type, entry.resource._idleTimeout, `${entry.trace.stack}`.split("\n").slice(1).find(isTheirs)].join();
+  if (entry.origin) return entry.origin;
+  const isUserCode = (line) => !/node:|node_kept\.mjs/.test(line);
+  const frames = `${entry.trace.stack}`.split("\n").slice(1);
+  entry.origin = [entry.type, entry.resource._idleTimeout, frames.find(isUserCode)].join();
   return entry.origin;
 }
 
+// Returns the entries that keep the event loop alive, or would if they were not released.
 const holding = () => [...open.values()].filter(({ resource }) => resource.hasRef?.() || released.has(resource));
 const awaitsReply = ({ resource }) => resource.bytesWritten > (answeredBytes.get(resource) ?? 0);
 

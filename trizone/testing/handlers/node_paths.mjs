@@ -9,9 +9,12 @@ import vm from "node:vm";
 
 const { existsSync, readFileSync } = fs;
 const FILE_FUNCTIONS = ["access", "exists", "lstat", "open", "opendir", "readFile", "readdir", "stat", "copyFile"];
-let opt, layered, roots, searched;
+let opt; // the folder that stands for /opt, if the function has layers
+let layered; // the layers' node_modules folders
+let roots; // the top folders of the function and of its layers
+let searched; // the folders of NODE_PATH
 
-// Node also calls this in the thread of its loader, if it has one.
+// Stores the settings. Node also calls this in the thread of its loader, if it has one.
 export function initialize(settings) {
   ({ opt, layered, roots, searched } = settings);
 }
@@ -19,13 +22,19 @@ export function initialize(settings) {
 // Returns where the layers have a path of /opt. What they lack, such as /opt/homebrew, stays as it is.
 export function relocated(name) {
   const found = opt && typeof name === "string" && /^\/opt(?:$|\/([^/]*))/.exec(name);
-  const isTheirs = found && ["", ".js", ".json"].some((suffix) => existsSync(path.join(opt, (found[1] ?? "") + suffix)));
-  const theirs = isTheirs && opt + name.slice("/opt".length);
-  return theirs && (existsSync(theirs) || !existsSync(name)) ? theirs : name;
+  if (!found) return name;
+  const topEntry = found[1] ?? "";
+  if (!["", ".js", ".json"].some((suffix) => existsSync(path.join(opt, topEntry + suffix)))) return name;
+  const inLayers = opt + name.slice("/opt".length);
+  return existsSync(inLayers) || !existsSync(name) ? inLayers : name;
 }
 
 function* foldersUp(file) {
-  for (let folder = path.dirname(file); folder !== file; [file, folder] = [folder, path.dirname(folder)]) yield folder;
+  let current = file;
+  while (path.dirname(current) !== current) {
+    current = path.dirname(current);
+    yield current;
+  }
 }
 
 // Returns a file's folders that Lambda has too: those within the function or the layer that it belongs to.
@@ -36,6 +45,7 @@ function ownFolders(file) {
 
 const isPackage = (specifier) => !/^[./#]|^[a-z]+:/.test(specifier) && !Module.builtinModules.includes(specifier);
 
+// Returns the layer's node_modules from which `importer` gets this package, or undefined if it comes from elsewhere.
 // Lambda has nothing above the function's folder, so a layer's package comes before one from there.
 function layerWith(specifier, importer) {
   if (!layered.length || !importer || !isPackage(specifier) || !ownFolders(importer).length) return undefined;
@@ -57,6 +67,7 @@ function attempts(specifier, context) {
   return parents.map((parent) => [specifier, { ...context, parentURL: parent }]);
 }
 
+// Resolves an import as Node's hook for ES modules. If all attempts fail, it throws the first error.
 export async function resolve(specifier, context, next) {
   let first;
   for (const each of attempts(specifier, context)) {
@@ -102,6 +113,7 @@ export function isMistakenForModule(file) {
   }
 }
 
+// Patches `require`, `import`, and the functions that open files or start programs.
 export function installPaths(settings) {
   // The code's root is for `require`, which reads NODE_PATH by itself.
   const isSearched = (folder) => existsSync(folder) && fs.realpathSync(folder) !== process.cwd();

@@ -26,8 +26,12 @@ const lacksCallbacks = /nodejs(\d+)/.exec(env.AWS_EXECUTION_ENV)?.[1] >= 24;
 const NO_CALLBACKS = "Lambda has no callbacks from Node.js 24 on; write an async handler with at most two parameters.";
 const BEFORE_TIMEOUT_MS = 250;
 const RELEASE_EVERY_MS = 5;
-let errorRoute = "init/error";
-let posting, failing, whenIdle, hasWarned, hasExplained;
+let errorRoute = "init/error"; // where a fatal error is posted; "" between calls
+let posting; // the request that posts the latest call's answer
+let failing; // after a fatal error: the last request before the exit
+let whenIdle; // called when the event loop has no more work
+let hasWarned; // see warnOfCallbacks
+let hasExplained; // see explainWait
 
 function request(route, body) {
   return new Promise((resolve) => {
@@ -42,6 +46,7 @@ function request(route, body) {
   });
 }
 
+// Returns an error as Lambda's JSON, without this program's own frames.
 function described(error, type) {
   if (!(error instanceof Error || types.isNativeError(error))) {
     const errorMessage = typeof error === "string" ? error : inspect(error, { breakLength: Infinity });
@@ -81,7 +86,7 @@ async function exportsOf(file) {
   return [module, require.cache[fs.realpathSync(file)]?.exports];
 }
 
-// Lambda first requires a file or folder that has exactly the module's name.
+// Resolves a file or folder that has exactly the module's name, which Lambda tries first.
 function requiredFile(start) {
   try {
     return fs.existsSync(start) ? require.resolve(start) : undefined;
@@ -90,6 +95,7 @@ function requiredFile(start) {
   }
 }
 
+// Loads the handler's module, after compiling it if necessary. Returns a list of the forms of its exports.
 async function loadModule(stem) {
   const start = relocated(path.resolve(path.dirname(env._HANDLER), stem));
   const file = [".js", ".mjs", ".cjs"].map((suffix) => start + suffix).find((each) => fs.existsSync(each));
@@ -164,12 +170,19 @@ function awaitPendingWork(context, end) {
     if (!release()) end();
     isBusyAgain = false;
   };
-  return [beforeTimeout(() => (keepAll(), holdKept(), explainWait(), end())), setInterval(release, RELEASE_EVERY_MS).unref()];
+  const stopWaiting = () => {
+    keepAll();
+    holdKept();
+    explainWait();
+    end();
+  };
+  return [beforeTimeout(stopWaiting), setInterval(release, RELEASE_EVERY_MS).unref()];
 }
 
-// The first answer counts, whether it comes from the promise, the callback or the context.
+// Calls the handler. The first answer counts, whether it comes from the promise, the callback or the context.
 function call(handler, event, context) {
-  let [isAnswered, timers] = [false, []];
+  let isAnswered = false;
+  let timers = [];
   beginCall();
   return new Promise((resolve, reject) => {
     const answering = (succeed) => (error, result) => {
@@ -179,12 +192,16 @@ function call(handler, event, context) {
       else reject(error);
     };
     const done = answering(resolve);
-    const [succeed, failed] = [(result) => done(null, result), (error) => done(error ?? "handled")];
+    const succeed = (result) => done(null, result);
+    const failed = (error) => done(error ?? "handled");
     const callback = answering((result) => {
       if (context.callbackWaitsForEmptyEventLoop) timers = awaitPendingWork(context, () => resolve(result));
       else resolve(result);
     });
-    const warning = (answer) => (...given) => (warnOfCallbacks(), answer(...given));
+    const warning = (answer) => (...given) => {
+      warnOfCallbacks();
+      return answer(...given);
+    };
     const unsettled = () => failed(named("Runtime.NodeJsExit", "The handler's promise was never settled"));
     const hasCallbacks = !(lacksCallbacks && settings.refusesCallbacks);
     whenIdle = handler.constructor.name === "AsyncFunction" || !hasCallbacks ? unsettled : () => succeed(null);
@@ -193,7 +210,7 @@ function call(handler, event, context) {
       Object.assign(context, answers, { callbackWaitsForEmptyEventLoop: true });
     }
     try {
-      const result = handler(event, context, ...(hasCallbacks ? [warning(callback)] : []));
+      const result = hasCallbacks ? handler(event, context, warning(callback)) : handler(event, context);
       // Before Node.js 24, Lambda ignores a result that is no promise.
       const isResult = !hasCallbacks || (lacksCallbacks && handler.length < 3 && result?.constructor === Object);
       if (typeof result?.then === "function") result.then(succeed, failed);
@@ -204,7 +221,8 @@ function call(handler, event, context) {
   }).finally(() => {
     timers.forEach(clearTimeout);
     if (holdKept()) explainWait();
-    [isAnswered, whenIdle] = [true, undefined];
+    isAnswered = true;
+    whenIdle = undefined;
   });
 }
 
@@ -242,7 +260,10 @@ async function main() {
       .then((result) => [`${route}response`, JSON.stringify(result) ?? "null"])
       .catch((error) => [`${route}error`, described(error)]);
     errorRoute = "";
-    if (!failing) await (posting = request(...answer));
+    if (!failing) {
+      posting = request(...answer);
+      await posting;
+    }
   }
 }
 

@@ -7,16 +7,24 @@ import path from "node:path";
 const SUFFIXES = [".ts", ".mts", ".cts", ".tsx"];
 const isSource = (file) => SUFFIXES.includes(path.extname(file ?? "")) && !/\.d\.[cm]?ts$/.test(file);
 
+// Returns the options of the nearest tsconfig.json, changed to give CommonJS with inline source maps.
 function compilerOptions(ts, entry) {
   const file = ts.findConfigFile(path.dirname(entry), ts.sys.fileExists);
   const host = { ...ts.sys, readDirectory: () => [] };
   const written = file && ts.readConfigFile(file, ts.sys.readFile).config;
   const given = written ? ts.parseJsonConfigFileContent(written, host, path.dirname(file)).options : {};
   return {
-    ...{ target: ts.ScriptTarget.ES2018, esModuleInterop: !written || given.module > ts.ModuleKind.CommonJS },
+    target: ts.ScriptTarget.ES2018,
+    esModuleInterop: !written || given.module > ts.ModuleKind.CommonJS,
     ...given,
-    ...{ module: ts.ModuleKind.CommonJS, moduleResolution: ts.ModuleResolutionKind.NodeJs, verbatimModuleSyntax: false },
-    ...{ inlineSourceMap: true, sourceMap: false, sourceRoot: undefined, mapRoot: undefined, outDir: undefined },
+    module: ts.ModuleKind.CommonJS,
+    moduleResolution: ts.ModuleResolutionKind.NodeJs,
+    verbatimModuleSyntax: false,
+    inlineSourceMap: true,
+    sourceMap: false,
+    sourceRoot: undefined,
+    mapRoot: undefined,
+    outDir: undefined,
   };
 }
 
@@ -34,7 +42,9 @@ function compiled(ts, compilerOptions, file) {
 export function requireSource({ entry, typescript, folder }) {
   const require = Module.createRequire(entry);
   const ts = require(typescript);
-  const [options, inputs, find] = [compilerOptions(ts, entry), [], Module._resolveFilename];
+  const options = compilerOptions(ts, entry);
+  const inputs = [];
+  const find = Module._resolveFilename;
   // TypeScript's resolver knows `paths` and `baseUrl`, and that "./a.js" means a.ts.
   Module._resolveFilename = (specifier, parent, ...rest) => {
     const isAsked = isSource(parent?.filename) && !Module.builtinModules.includes(specifier);

@@ -1,4 +1,4 @@
-"""Delivers batches to a handler in child processes, one for each concurrent call."""
+"""Delivers batches of stream records to a Lambda handler in child processes, one for each concurrent call."""
 
 from __future__ import annotations
 
@@ -17,30 +17,35 @@ from trizone.testing.handlers.failure import HandlerError
 
 
 class HandlerObserver(Protocol):
-    """Is told what one handler does."""
+    """A listener that shows the user what one handler does."""
 
     def reloading(self) -> None:
-        """The code has changed."""
+        """Report that the code has changed."""
         ...
 
     def output(self, lines: list[str]) -> None:
-        """A process has printed these."""
+        """Show the lines that a process has printed."""
         ...
 
     def not_loaded(self, error: HandlerError) -> None:
-        """A process could not load the handler."""
+        """Report that a process could not load the handler."""
         ...
 
     def calling(self, batch: RecordBatch) -> Callable[[bytes | HandlerError, float], None]:
-        """A call begins. The result is called with how it ended, and its seconds."""
+        """Report that a call begins. Return a callback that takes its result or error, and its duration in seconds."""
         ...
 
 
 class ProcessSink:
-    """A `Sink` that several mappings may share. A call that begins after an edit runs the new code."""
+    """A pool of one handler's processes, which serves as the `Sink` of one or more streams' consumers.
+
+    A call that begins after an edit runs the new code.
+    """
 
     def __init__(self, handler: Handler, environment: Mapping[str, str], observer: HandlerObserver) -> None:
-        self._handler, self._environment, self._observer = handler, environment, observer
+        self._handler = handler
+        self._environment = environment
+        self._observer = observer
         self._watch = CodeWatch(handler)
         self._version: int | None = None
         self._slots = asyncio.Semaphore(handler.concurrency)
@@ -55,42 +60,48 @@ class ProcessSink:
             self._observer.not_loaded(error)
 
     async def deliver(self, batch: RecordBatch) -> Outcome:
-        """As `Sink.deliver`. A cancellation kills the process."""
-        request_id, ended, began = str(uuid.uuid4()), None, 0.0
+        """Call the handler with the batch, and return the outcome. A cancellation kills the process."""
+        request_id = str(uuid.uuid4())
+        report_end = None
+        began = 0.0
         try:
             async with self._child() as child:
-                ended, began = self._observer.calling(batch), time.monotonic()
+                report_end = self._observer.calling(batch)
+                began = time.monotonic()
                 payload = await child.call(batch.mapping.function_arn, batch.event(), request_id)
         except HandlerError as error:
-            if ended is None:
+            if report_end is None:
                 self._observer.not_loaded(error)
             else:
-                ended(error, time.monotonic() - began)
+                report_end(error, time.monotonic() - began)
             return error.outcome(request_id)
-        ended(payload, time.monotonic() - began)
+        report_end(payload, time.monotonic() - began)
         return Returned(payload, request_id)
 
     async def close(self) -> None:
         """End the processes, once no call is under way."""
-        idle, self._idle = self._idle, []
+        idle = self._idle
+        self._idle = []
         await asyncio.gather(*(child.close() for child in idle))
 
     @asynccontextmanager
     async def _child(self) -> AsyncIterator[HandlerProcess]:
-        """A process with the current code. Raises HandlerError."""
+        """Lend the block an idle or new process with the current code. Raises HandlerError."""
         async with self._slots:
             version = await self._watch.version()
             if self._version not in (None, version):
                 self._observer.reloading()
             self._version = version
-            while old := next((each for each in self._idle if each.version != version or not each.is_usable), None):
+            while old := self._find_outdated(version):
                 self._idle.remove(old)
                 await old.close()
-            child, is_loaded = (self._idle.pop(), True) if self._idle else (self._new(version), False)
+            is_loaded = bool(self._idle)
+            child = self._idle.pop() if is_loaded else self._new(version)
             try:
                 if not is_loaded:
                     await child.start(self._environment)
-                    self._watch.include(child.launch.bundled_files() if child.launch else ())
+                    if child.launch:
+                        self._watch.include(child.launch.bundled_files())
                     is_loaded = True
                 yield child
             finally:
@@ -98,6 +109,10 @@ class ProcessSink:
                     self._idle.append(child)
                 else:
                     await child.close()
+
+    def _find_outdated(self, version: int) -> HandlerProcess | None:
+        """Return an idle process that has ended or runs another version of the code, or None."""
+        return next((each for each in self._idle if each.version != version or not each.is_usable), None)
 
     def _new(self, version: int) -> HandlerProcess:
         return HandlerProcess(self._handler, version, self._observer.output)

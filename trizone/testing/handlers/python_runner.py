@@ -1,4 +1,7 @@
-"""The program of a Python handler's process. It runs AWS's awslambdaric if that is installed, and else does its work.
+"""The main program of a Python handler's process: it takes events from Lambda's Runtime API, and posts the results.
+
+It first makes the code appear in /var/task and the layers in /opt, as on Lambda. It then runs AWS's runtime client,
+awslambdaric, if that is installed, and else imitates it.
 
 The handler's interpreter runs this file, so it needs only the standard library of Python 3.8.
 """
@@ -26,7 +29,7 @@ from types import SimpleNamespace
 from typing import Any
 
 SETTINGS_VARIABLE = "_TRIZONE_RUNNER"
-"""Has the JSON that tells this program, or that for Node, where the layers and libraries are."""
+"""The variable with the JSON that tells this program, or that for Node, where the layers and libraries are."""
 TASK_ROOT = "/var/task"
 
 _TEXT_LOG = "[%(levelname)s]\t%(asctime)s.%(msecs)03dZ\t%(aws_request_id)s\t%(message)s"
@@ -36,12 +39,17 @@ _USUAL_FIELDS = {*vars(logging.makeLogRecord({})), "aws_request_id", "tenant_id"
 class Context:
     """The second argument of a handler."""
 
-    client_context = tenant_id = None
+    client_context = None
+    tenant_id = None
     identity = SimpleNamespace(cognito_identity_id=None, cognito_identity_pool_id=None)
-    function_version, memory_limit_in_mb, log_stream_name = "$LATEST", "128", "local"
+    function_version = "$LATEST"
+    memory_limit_in_mb = "128"
+    log_stream_name = "local"
 
     def __init__(self, function_arn: str, request_id: str, deadline_ms: int) -> None:
-        self.invoked_function_arn, self.aws_request_id, self._deadline_ms = function_arn, request_id, deadline_ms
+        self.invoked_function_arn = function_arn
+        self.aws_request_id = request_id
+        self._deadline_ms = deadline_ms
         self.function_name = function_arn.rpartition(":function:")[2].partition(":")[0]
         self.log_group_name = f"/aws/lambda/{self.function_name}"
 
@@ -53,12 +61,12 @@ class Context:
         sys.stdout.write(str(message))
 
     def get_remaining_time_in_millis(self) -> int:
-        """Until the call times out."""
+        """Return the milliseconds until the call times out."""
         return max(0, self._deadline_ms - int(time.time() * 1000))
 
 
 def result_json(result: object) -> bytes:
-    """As Lambda encodes what a handler returns. Raises TypeError and ValueError."""
+    """Encode a handler's result as Lambda does. Raises TypeError and ValueError."""
 
     def plain(value: object) -> float | str:
         if isinstance(value, decimal.Decimal):
@@ -81,7 +89,8 @@ class _RequestIdFilter(logging.Filter):
     request_id = ""
 
     def filter(self, record: logging.LogRecord) -> bool:
-        record.aws_request_id, record.tenant_id = self.request_id, None
+        record.aws_request_id = self.request_id
+        record.tenant_id = None
         return True
 
 
@@ -110,30 +119,35 @@ def _set_up_logging() -> _RequestIdFilter:
     """Give the root logger the handler and level that it has on Lambda, and return that handler's filter."""
     logging.Formatter.converter = time.gmtime
     is_json = os.environ.get("AWS_LAMBDA_LOG_FORMAT", "").upper() == "JSON"
-    handler, request_ids = logging.StreamHandler(sys.stdout), _RequestIdFilter()
+    handler = logging.StreamHandler(sys.stdout)
+    request_ids = _RequestIdFilter()
     handler.setFormatter(_JsonLogFormatter() if is_json else logging.Formatter(_TEXT_LOG, "%Y-%m-%dT%H:%M:%S"))
     handler.addFilter(request_ids)
     logging.root.addHandler(handler)
     name = os.environ.get("AWS_LAMBDA_LOG_LEVEL", "").upper()
-    if isinstance(level := logging.getLevelName("DEBUG" if name == "TRACE" else name), int):
+    level = logging.getLevelName("DEBUG" if name == "TRACE" else name)
+    if isinstance(level, int):  # an unknown name gives a text
         logging.root.setLevel(level)
     return request_ids
 
 
 class _RuntimeApi:
-    """It does without http.client and default timeouts, which a handler may change for its own requests."""
+    """A client of the Runtime API. It avoids http.client and default timeouts, which a handler may change."""
 
     def __init__(self, address: str) -> None:
         self._host, _, secret = address.partition("/")
-        self._socket, self._prefix = socket.socket(), f"/{secret}/2018-06-01/runtime/"
+        self._socket = socket.socket()
+        self._prefix = f"/{secret}/2018-06-01/runtime/"
         self._reader: io.BufferedReader | None = None
 
     def request(self, path: str, body: bytes | None = None) -> tuple[dict[str, str], bytes]:
+        """Send a request, and return the response's headers and body. Exit if the server has gone."""
         if self._reader is None:
             host, _, port = self._host.partition(":")
             self._socket.connect((host, int(port)))
             self._reader = self._socket.makefile("rb")
-        method, body = "GET" if body is None else "POST", body or b""
+        method = "GET" if body is None else "POST"
+        body = body or b""
         self._socket.sendall(
             f"{method} {self._prefix}{path} HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
         )
@@ -146,6 +160,7 @@ class _RuntimeApi:
         return headers, self._reader.read(int(headers["Content-Length"]))
 
     def post_error(self, path: str, error: BaseException, kind: str = "", prefix: str = "") -> None:
+        """Post an error with the handler's own frames. `kind` replaces its type, and `prefix` begins its message."""
         trace = traceback.extract_tb(error.__traceback__)
         own = [frame for frame in trace if frame.filename not in (__file__, importlib.__file__)]
         lines = traceback.format_list([frame for frame in own if not frame.filename.startswith("<frozen importlib")])
@@ -156,6 +171,7 @@ class _RuntimeApi:
 
 
 def _load(api: _RuntimeApi, name: str) -> Callable[[Any, Context], object]:
+    """Import and return the handler MODULE.FUNCTION. If that fails, post the error and exit."""
     module_name, _, function = name.rpartition(".")
     try:
         module = importlib.import_module(module_name.replace("/", "."))
@@ -164,7 +180,8 @@ def _load(api: _RuntimeApi, name: str) -> Callable[[Any, Context], object]:
     except Exception as error:
         api.post_error("init/error", error, "Runtime.UserCodeSyntaxError" if isinstance(error, SyntaxError) else "")
     else:
-        if callable(handler := getattr(module, function, None)):
+        handler = getattr(module, function, None)
+        if callable(handler):
             return handler  # type: ignore[no-any-return]
         missing = LookupError(f"Handler '{function}' missing on module '{module_name}'")
         api.post_error("init/error", missing, "Runtime.HandlerNotFound")
@@ -176,32 +193,40 @@ def _serve(api: _RuntimeApi, name: str) -> None:
     handler = _load(api, name)
     while True:
         headers, event = api.request("invocation/next")
-        request_id, deadline_ms = headers["Lambda-Runtime-Aws-Request-Id"], int(headers["Lambda-Runtime-Deadline-Ms"])
+        request_id = headers["Lambda-Runtime-Aws-Request-Id"]
+        deadline_ms = int(headers["Lambda-Runtime-Deadline-Ms"])
         request_ids.request_id = request_id
         context = Context(headers["Lambda-Runtime-Invoked-Function-Arn"], request_id, deadline_ms)
         context.memory_limit_in_mb = os.environ.get("AWS_LAMBDA_FUNCTION_MEMORY_SIZE", "")
         context.log_stream_name = os.environ.get("AWS_LAMBDA_LOG_STREAM_NAME", "")
         os.environ["_X_AMZN_TRACE_ID"] = headers["Lambda-Runtime-Trace-Id"]
-        path, problem = f"invocation/{request_id}/", ("", "")
+        path = f"invocation/{request_id}/"
+        has_returned = False
         try:
             result = handler(json.loads(event), context)
-            problem = "Runtime.MarshalError", "Unable to marshal response: "
+            has_returned = True
             body = result_json(result)
         except Exception as error:
-            api.post_error(path + "error", error, *problem)
+            if has_returned:
+                api.post_error(path + "error", error, "Runtime.MarshalError", "Unable to marshal response: ")
+            else:
+                api.post_error(path + "error", error)
         else:
             api.request(path + "response", body)
 
 
 class _Relocating:
-    """Calls a function with its first argument relocated. Like a built-in one, it does not become a method."""
+    """A wrapper that rewrites a function's first argument, a path. Like a built-in, it never binds as a method."""
 
     def __init__(self, function: Callable[..., Any], relocated: Callable[[Any], Any]) -> None:
         functools.update_wrapper(self, function)
-        self._function, self._relocated = function, relocated
+        self._function = function
+        self._relocated = relocated
 
     def __call__(self, *arguments: Any, **options: Any) -> Any:
-        return self._function(*map(self._relocated, arguments[:1]), *arguments[1:], **options)
+        if not arguments:
+            return self._function(**options)
+        return self._function(self._relocated(arguments[0]), *arguments[1:], **options)
 
 
 def _relocate_imports(relocated: Callable[[str], str]) -> None:
@@ -218,21 +243,29 @@ def _relocate_imports(relocated: Callable[[str], str]) -> None:
 
 def _mount_layers(opt: str) -> None:
     """Let imports, file functions and subprocess find the content of the folder `opt` under /opt."""
-    names, access = {"", *os.listdir(opt)}, os.access
+    top_names = {"", *os.listdir(opt)}
+    access = os.access  # the original, which is replaced below
 
     def relocated(path: Any) -> Any:
         text = os.fspath(path) if isinstance(path, os.PathLike) else path
-        is_theirs = isinstance(text, str) and f"{text}/".startswith("/opt/") and text[5:].partition("/")[0] in names
+        if not isinstance(text, str) or not f"{text}/".startswith("/opt/"):
+            return path
+        if text[len("/opt/") :].partition("/")[0] not in top_names:
+            return path
+        in_layers = opt + text[len("/opt") :]
         # The interpreter itself may be in the machine's /opt/python.
-        return opt + text[4:] if is_theirs and (access(opt + text[4:], os.F_OK) or not access(text, os.F_OK)) else path
+        return in_layers if access(in_layers, os.F_OK) or not access(text, os.F_OK) else path
 
     _relocate_imports(relocated)
-    for owner, name in [(builtins, "open"), (io, "open")] + [
-        (os, each) for each in ("access", "listdir", "lstat", "open", "scandir", "stat")
-    ]:
-        setattr(owner, name, wrapper := _Relocating(original := getattr(owner, name), relocated))
+    file_functions: list[tuple[object, str]] = [(builtins, "open"), (io, "open")]
+    file_functions += [(os, name) for name in ("access", "listdir", "lstat", "open", "scandir", "stat")]
+    for owner, name in file_functions:
+        original = getattr(owner, name)
+        wrapper = _Relocating(original, relocated)
+        setattr(owner, name, wrapper)
         for known in (os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks, os.supports_effective_ids):
-            known.update([wrapper] if original in known else [])
+            if original in known:
+                known.add(wrapper)
     popen = importlib.import_module("subprocess").Popen
     start = popen.__init__
 
@@ -266,20 +299,27 @@ def _aws_client(api: _RuntimeApi) -> Any:
         importlib.import_module("runtime_client")  # its compiled part, which may be for another platform
     except ImportError:
         return None
-    # This is its only request that cannot have a path in the address.
-    client.post_init_error = lambda _, error, *__: api.request(
-        "init/error", (error if isinstance(error, str) else json.dumps(error)).encode()
-    )
+
+    def post_init_error(_client: object, error: object, *_others: object) -> object:
+        text = error if isinstance(error, str) else json.dumps(error)
+        return api.request("init/error", text.encode())
+
+    # The API's address ends with a secret path. This is the client's only request that cannot handle that.
+    client.post_init_error = post_init_error
     return aws
 
 
 def main() -> None:
     """Take events until the process is killed."""
-    address, name = os.environ["AWS_LAMBDA_RUNTIME_API"], os.environ["_HANDLER"]
-    api, name = _RuntimeApi(address), name[2:] if name.startswith("./") else name
-    settings, here = json.loads(os.environ.pop(SETTINGS_VARIABLE)), os.path.dirname(os.path.realpath(__file__))
+    address = os.environ["AWS_LAMBDA_RUNTIME_API"]
+    given_name = os.environ["_HANDLER"]
+    name = given_name[2:] if given_name.startswith("./") else given_name
+    api = _RuntimeApi(address)
+    settings = json.loads(os.environ.pop(SETTINGS_VARIABLE))
+    here = os.path.dirname(os.path.realpath(__file__))
     os.environ.setdefault("AWS_EXECUTION_ENV", f"AWS_Lambda_python3.{sys.version_info.minor}")
     _ensure_locale()
+    # Layers that were compiled for another Python come last, so that installed copies of their packages win.
     foreign = list(filter(_is_for_other_python, settings["layered"]))
     layered = [each for each in settings["layered"] if each not in foreign]
     sys.path[:] = [os.getcwd(), *layered, *(each for each in sys.path if each != here)]

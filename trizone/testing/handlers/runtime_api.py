@@ -1,4 +1,4 @@
-"""Lambda's Runtime API for one process, on loopback.
+"""Serves Lambda's Runtime API on loopback, from which one handler's process fetches events and posts results.
 
 Every path begins with a secret that only the process's environment has. So other users of the machine and web pages can
 neither read an event nor post a result.
@@ -45,7 +45,11 @@ class Invocation:
 
 
 class RuntimeApi:
-    """`loaded` gets None when the process first asks for an event, or else its error. `broken` gets a reason."""
+    """The HTTP server for one process.
+
+    `loaded` gets None when the process first asks for an event, or else the error from loading the handler. `broken`
+    is called with a reason if the process must be killed.
+    """
 
     def __init__(self, broken: Callable[[str], None]) -> None:
         self.loaded: asyncio.Future[Posted | None] = asyncio.Future()
@@ -63,7 +67,7 @@ class RuntimeApi:
         return f"127.0.0.1:{self._server.sockets[0].getsockname()[1]}/{self._secret}"
 
     def offer(self, invocation: Invocation) -> None:
-        """Make it the process's next event."""
+        """Make the invocation the process's next event."""
         self._invocation = invocation
         self._offered.set()
 
@@ -92,12 +96,14 @@ class RuntimeApi:
                 if not hmac.compare_digest(secret.encode(), self._secret.encode()) or "origin" in headers:
                     writer.write(_response("403 Forbidden"))
                     break
-                seconds, size = None, int(headers.get("content-length", 0))
+                seconds = None  # an authenticated connection may be idle
+                size = int(headers.get("content-length", 0))
                 if size > RESULT_BYTES_MAX:
                     self._broken(f"returned {size:,} bytes, and Lambda allows {RESULT_BYTES_MAX:,}")
                     break
                 body = await reader.readexactly(size)
-                writer.write(await self._answer(f"{method} {path.removeprefix('2018-06-01/runtime/')}", body))
+                route = f"{method} {path.removeprefix('2018-06-01/runtime/')}"
+                writer.write(await self._answer(route, body))
                 await writer.drain()
         self._connections.discard(writer)
         writer.close()
@@ -108,7 +114,8 @@ class RuntimeApi:
         if route == "POST init/error" and not self.loaded.done():
             self.loaded.set_result(Posted(body, is_error=True))
             return _response("202 Accepted")
-        if (call := self._invocation) is not None and not call.posted.done():
+        call = self._invocation
+        if call is not None and not call.posted.done():
             kind = route.removeprefix(f"POST invocation/{call.request_id}/")
             if kind in ("response", "error"):
                 call.posted.set_result(Posted(body, kind == "error"))
@@ -116,10 +123,12 @@ class RuntimeApi:
         return _response("404 Not Found")
 
     async def _next(self) -> bytes:
+        """Wait for the next invocation, and return the response that carries its event."""
         if not self.loaded.done():
             self.loaded.set_result(None)
-        if (call := self._invocation) is not None and call.posted.done():
-            call.followed.set_result(None)
+        previous = self._invocation
+        if previous is not None and previous.posted.done():
+            previous.followed.set_result(None)
             self._invocation = None
         while (call := self._invocation) is None or call.is_taken:
             self._offered.clear()
@@ -140,10 +149,14 @@ def _trace_id() -> str:
 
 
 def _parse(head: bytes) -> tuple[str, str, dict[str, str]]:
-    """The method, target and headers. Raises ValueError."""
+    """Return a request's method, target and headers. Raises ValueError."""
     first, *lines = head.decode("latin-1").split("\r\n")
     method, target, _ = first.split(" ")
-    return method, target, {name.lower(): value.strip() for name, _, value in (each.partition(":") for each in lines)}
+    headers = {}
+    for line in lines:
+        name, _, value = line.partition(":")
+        headers[name.lower()] = value.strip()
+    return method, target, headers
 
 
 def _response(status: str, headers: str = "", body: bytes = b"{}") -> bytes:

@@ -1,4 +1,8 @@
-"""Decides which code a handler runs: its source as it is, the output of a build, or what its tools compile."""
+"""Decides which code a Lambda handler runs.
+
+That is its source as it is, the output of the project's last build, or its entry point, the source file from which the
+project's own esbuild or TypeScript compiles it when the process starts.
+"""
 
 from __future__ import annotations
 
@@ -57,28 +61,44 @@ class Code(NamedTuple):
 def choose_code(name: str, folder: Path, runtime: Runtime, build: Build) -> Code:
     """Return the code to run now. A build's output is preferred until the source is newer. Raises SetupError.
 
-    Output that is next to its source always runs if the project names no bundler, since esbuild may compile otherwise.
+    Output that is next to its source always runs if the project names no bundler, since esbuild may give other code.
     """
-    plain = handler_file(name, folder, runtime)
+    plain = handler_file(name, folder, runtime)  # the file that would run without any build
     entry = entry_point(name, folder, build) if runtime == "node" else None
     if plain and not entry:
         return Code(folder, name)
-    outputs = () if plain and build.options is None else build.outputs
-    places = [*outputs, *([(folder, name)] if plain != entry else [])]
-    built = {file: Code(top, each) for top, each in places if (file := handler_file(each, top, runtime))}
-    output, newer = max(built, key=_modified, default=None), None
+
+    # Prefer the newest output of a build, if no source has changed since.
+    places = [] if plain and build.options is None else list(build.outputs)
+    if plain != entry:
+        places.append((folder, name))
+    built: dict[Path, Code] = {}
+    for output_folder, output_name in places:
+        if file := handler_file(output_name, output_folder, runtime):
+            built[file] = Code(output_folder, output_name)
+    output = max(built, key=_modified, default=None)
+    newer = None
     if output is not None:
         is_bundle = output != plain or build.options is not None
-        tops = [folder, *([build.project] if build.project and is_bundle else [])]
+        tops = [folder]
+        if build.project and is_bundle:
+            tops.append(build.project)
         sources = (_newer_source(top, runtime, output, is_beside=output == plain) for top in tops)
-        if not (newer := next(filter(None, sources), None)):
+        newer = next(filter(None, sources), None)
+        if not newer:
             return built[output]
         if not is_bundle:
             return Code(folder, name, warning=f"{output} runs although {newer} is newer; compile again.")
-    if entry and (esbuild := find_esbuild(entry.parent)):
-        return Code(folder, name, entry, esbuild)
-    if entry and entry != plain and (typescript := _find_typescript(entry.parent)):
-        return Code(folder, name, entry, typescript=typescript)
+
+    # Otherwise compile the entry point with the project's own tools.
+    if entry:
+        if esbuild := find_esbuild(entry.parent):
+            return Code(folder, name, entry, esbuild)
+        typescript = _find_typescript(entry.parent) if entry != plain else None
+        if typescript:
+            return Code(folder, name, entry, typescript=typescript)
+
+    # Without those, run the source as it is, or else the outdated output.
     if entry == plain and (plain or not output):
         return Code(folder, name)
     install = "install esbuild in the project (npm install --save-dev esbuild)"
@@ -93,7 +113,8 @@ def _newer_source(folder: Path, runtime: Runtime, output: Path, *, is_beside: bo
 
     If the output `is_beside` its source, all JavaScript is output, and a compiler may rewrite only what has changed.
     """
-    for path in source_paths(folder, TYPESCRIPT if is_beside else SUFFIXES[runtime] + TYPESCRIPT):
+    suffixes = TYPESCRIPT if is_beside else SUFFIXES[runtime] + TYPESCRIPT
+    for path in source_paths(folder, suffixes):
         own = [Path(path).with_suffix(each) for each in SUFFIXES["node"]] if is_beside else []
         if not path.endswith(".d.ts") and _modified(path) > max(map(_modified, [output, *own])):
             return path
@@ -104,8 +125,8 @@ def handler_file(name: str, folder: Path, runtime: Runtime) -> Path | None:
     """Return the file that Lambda would load from this folder, or None."""
     if runtime == "python":
         module = name.removeprefix("./").rpartition(".")[0].replace(".", "/")
-        return _first_file(folder, f"{module}.py", f"{module}/__init__.py")
-    return _first_file(folder, *(node_module(name) + suffix for suffix in SUFFIXES[runtime]))
+        return _first_file(folder, [f"{module}.py", f"{module}/__init__.py"])
+    return _first_file(folder, [node_module(name) + suffix for suffix in SUFFIXES[runtime]])
 
 
 def node_module(name: str) -> str:
@@ -116,14 +137,19 @@ def node_module(name: str) -> str:
 
 def entry_point(name: str, folder: Path, build: Build) -> Path | None:
     """Return the source that a build turns into this Node handler, or None if nothing needs to be built."""
-    module, suffixes = node_module(name), TYPESCRIPT + (SUFFIXES["node"] if build.options is not None else ())
+    module = node_module(name)
+    suffixes = TYPESCRIPT + (SUFFIXES["node"] if build.options is not None else ())
     declared = [str(Path(each).with_suffix("") if each.endswith(suffixes) else each) for each in build.entry_points]
+    # The candidate files without their suffixes, best first.
     stems = [each for each in declared if f"/{each}".endswith(f"/{module}")]
-    stems += [module, *(each for each in declared if Path(each).name == Path(module).name)]
+    stems.append(module)
+    stems += [each for each in declared if Path(each).name == Path(module).name]
     if not handler_file(name, folder, "node"):
         compiled = re.sub(r"^\.?(dist|build|lib|out)/", "", module)  # the usual values of outDir in tsconfig.json
-        stems += [f"{module}/index", f"src/{compiled}", compiled] if compiled != module else [f"{module}/index"]
-    return _first_file(folder, *(stem + suffix for stem in stems for suffix in suffixes))
+        stems.append(f"{module}/index")
+        if compiled != module:
+            stems += [f"src/{compiled}", compiled]
+    return _first_file(folder, [stem + suffix for stem in stems for suffix in suffixes])
 
 
 def find_esbuild(folder: Path) -> Path | None:
@@ -158,7 +184,7 @@ def _paths(top: str, skipped: tuple[str, ...]) -> Iterator[str]:
                     yield entry.path
 
 
-def _first_file(folder: Path, *names: str) -> Path | None:
+def _first_file(folder: Path, names: list[str]) -> Path | None:
     return next((folder / each for each in names if os.path.isfile(folder / each)), None)
 
 

@@ -1,4 +1,4 @@
-"""Delivers batches to a function of this process, in threads, so that it may block and call the cluster."""
+"""Delivers batches of stream records to a test's function, in threads, so that it may block and call the cluster."""
 
 from __future__ import annotations
 
@@ -25,23 +25,28 @@ CALLS_AT_ONCE: Final = 32
 
 
 class ThreadSink:
-    """A `Sink`. `errors` has the latest exceptions by request id. An async function runs on one loop of its own."""
+    """The `Sink` through which a stream's consumer calls a function of this process, as Lambda calls a handler.
+
+    `errors` has the latest exceptions by request id. An async function runs on one loop of its own.
+    """
 
     def __init__(self, function: Function, timeout_s: float) -> None:
         self.errors: dict[str, BaseException] = {}
-        self._function, self._timeout_s = function, timeout_s
+        self._function = function
+        self._timeout_s = timeout_s
         self._slots = asyncio.Semaphore(CALLS_AT_ONCE)
-        self._threads: dict[str, int] = {}
+        self._threads: dict[str, int] = {}  # the thread of each running call, by request id
         self._closed: asyncio.Future[None] = asyncio.Future()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._loop_lock = threading.Lock()
         self._coroutines: dict[str, Awaitable[object]] = {}
 
     async def deliver(self, batch: RecordBatch) -> Outcome:
-        """As `Sink.deliver`. A thread cannot be killed, so a function that times out runs on."""
+        """Call the function, and return the outcome. A thread cannot be killed, so a call that times out runs on."""
         async with self._slots:
             if not self._closed.done():
-                request_id, deadline_ms = str(uuid.uuid4()), int((time.time() + self._timeout_s) * 1000)
+                request_id = str(uuid.uuid4())
+                deadline_ms = int((time.time() + self._timeout_s) * 1000)
                 context = Context(batch.mapping.function_arn, request_id, deadline_ms)
                 call = in_daemon_thread(partial(self._call, batch.event(), context))
                 either: list[asyncio.Future[Any]] = [call, self._closed]
@@ -58,8 +63,9 @@ class ThreadSink:
         return Returned(result, request_id) if isinstance(result, bytes) else self._raised(result, request_id)
 
     def place(self) -> str:
-        """Where the oldest call under way is, as the end of a sentence; "" if there is none."""
-        return self._place(next(iter(self._threads.copy()), ""))
+        """Return the stack trace of the oldest running call, as the end of a sentence, or "" if there is none."""
+        oldest_request = next(iter(self._threads.copy()), "")
+        return self._place(oldest_request)
 
     def close(self) -> None:
         """Stop waiting for the calls under way, and cancel those of an async function."""
@@ -77,17 +83,20 @@ class ThreadSink:
         return Raised(text.encode(errors="backslashreplace").decode(), request_id)
 
     def _place(self, request_id: str) -> str:
+        """Return the stack trace of this call from the function inwards, as the end of a sentence, or ""."""
         coroutine = self._coroutines.get(request_id)
         frame = getattr(coroutine, "cr_frame", None) or sys._current_frames().get(self._threads.get(request_id, 0))
         frames = [] if frame is None else traceback.extract_stack(frame)
         own = max((at for at, each in enumerate(frames) if each.filename == __file__), default=-1)
         lines = "".join(traceback.format_list(frames[own + 1 :])).rstrip()
-        return lines and f"; a call is at\n{lines}"
+        return f"; a call is at\n{lines}" if lines else ""
 
     # --- in other threads ---
 
     def _call(self, event: bytes, context: Context) -> bytes | BaseException:
-        self._threads[request_id := context.aws_request_id] = threading.get_ident()
+        """Call the function, and return its result as JSON, or its exception."""
+        request_id = context.aws_request_id
+        self._threads[request_id] = threading.get_ident()
         try:
             result = self._function(orjson.loads(event), context)
             if inspect.isawaitable(result):
@@ -101,6 +110,7 @@ class ThreadSink:
             self._coroutines.pop(request_id, None)
 
     def _await(self, work: Awaitable[object]) -> object:
+        """Run `work` on the function's own loop, which starts on first use. Return its result or its exception."""
         with self._loop_lock:
             if self._closed.done():
                 if inspect.iscoroutine(work):

@@ -1,4 +1,7 @@
-"""Calls that may hang. Unlike those of `asyncio.to_thread`, their threads hold up neither a loop's end nor Python's."""
+"""Runs blocking calls that may hang in daemon threads.
+
+Unlike the threads of `asyncio.to_thread`, these delay neither the shutdown of an event loop nor Python's exit.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ T = TypeVar("T")
 
 
 def in_daemon_thread(work: Callable[[], T]) -> asyncio.Future[T]:
-    """The result of `work`. A cancellation leaves the thread running."""
+    """Start `work` in a new thread, and return a future for its result. A cancellation leaves the thread running."""
     done: Future[T] = Future()
     done.set_running_or_notify_cancel()
 
