@@ -1,4 +1,7 @@
-"""Splits CSV into the cells of its header and rows."""
+"""Splits an imported CSV file into cells, which `sheets/columns.py` converts to items.
+
+With `ReadOptions.lenient`, it also detects the delimiter, and skips any lines above the header.
+"""
 
 from __future__ import annotations
 
@@ -26,44 +29,58 @@ from trizone.formats.sheets.columns import HEADER_LINES_MAX, Record, has_keys, n
 from trizone.formats.signatures import START_BYTES, signature_of
 from trizone.formats.streams import is_decoded, peek_lines
 
-DELIMITERS: Final = ",;\t|: "
+_USUAL_DELIMITERS: Final = ",;\t|"
+_PROSE_DELIMITERS: Final = ": "
+"""These also occur in a title above the header, so they are tried last."""
+DELIMITERS: Final = _USUAL_DELIMITERS + _PROSE_DELIMITERS
 
 
 def csv_rows(lines: Iterator[str], options: ReadOptions, findings: Findings) -> Rows:
-    """The rows below the header. Raises FileError if the header is unusable."""
+    """Return the rows below the header. Raises FileError if the header is unusable."""
     csv.field_size_limit(max(csv.field_size_limit(), RECORD_BYTES_MAX))
-    delimiter, skipped, padded = options.delimiter or ",", 0, options.trim
+    delimiter = options.delimiter or ","
+    skipped = 0  # the lines above the header
+    padded = options.trim  # whether to drop the spaces after a delimiter
     if options.lenient and not options.header:
         start, lines = peek_lines(lines, HEADER_LINES_MAX)
         skipped, delimiter = _find_header(start, options)
-        padded |= any(0 < each.count(delimiter) == each.count(delimiter + " ") for each in start[skipped : skipped + 1])
+        header = start[skipped] if start else ""
+        if delimiter in header and header.count(delimiter) == header.count(delimiter + " "):
+            padded = True
         lines = islice(lines, skipped, None)
     padding = re.compile(rf'("(?:[^"]++|"")*+")(?: +(?={re.escape(delimiter)}|\r|$))?') if options.trim else None
     return sheet_rows(_records(_Lines(lines, skipped, padding), delimiter, padded, options), options, findings)
 
 
 def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
-    """The index of the first line that names all keys, and its delimiter. Prose has colons and spaces, so those two
-    are tried last."""
+    """Return the index of the first line that names all keys, and its delimiter. Raises FileError."""
     filled = [at for at, line in enumerate(lines) if line.strip(DELIMITERS + "\r\n") and not line.startswith("sep=")]
     if not filled:
         return 0, options.delimiter or max(DELIMITERS, key="".join(lines).count)
     is_csv = not signature_of("".join(lines)[:START_BYTES].encode(errors="replace")).cause
-    for exactly in (True, False) if is_csv else (True,):  # the AWS CLI's text has the names in upper case
-        for delimiters in [options.delimiter] if options.delimiter else [DELIMITERS[:4], DELIMITERS[4:]]:
+    # The second pass ignores case. It would mistake the AWS CLI's text, which has the names in upper case, for CSV.
+    passes = (True, False) if is_csv else (True,)
+    delimiter_groups = [options.delimiter] if options.delimiter else [_USUAL_DELIMITERS, _PROSE_DELIMITERS]
+    for exactly in passes:
+        for delimiters in delimiter_groups:
             for at in filled:
                 cells = {
                     each: next(csv.reader(lines[at:], delimiter=each, skipinitialspace=True)) for each in delimiters
                 }
                 fitting = [each for each in delimiters if has_keys(cells[each], options.keys, exactly=exactly)]
-                if fitting and (exactly or delimiters != DELIMITERS[4:]):
+                if fitting and (exactly or delimiters != _PROSE_DELIMITERS):
                     return at, max(fitting, key=lambda each: len(cells[each]))
     first = lines[filled[0]].strip()[:200]
-    raise FileError(no_header(options.keys, first)) if is_decoded(first) else NotUtf8Error()
+    if not is_decoded(first):
+        raise NotUtf8Error
+    raise FileError(no_header(options.keys, first))
 
 
 class _Lines:
-    """Feeds the CSV parser, and remembers the lines of the current record. `padding` finds quoted cells."""
+    """The CSV parser's input. It keeps the current record's lines, so that it can replay them after an error.
+
+    `padding` matches a quoted cell with the spaces after it, which are removed.
+    """
 
     def __init__(self, lines: Iterator[str], skipped: int, padding: re.Pattern[str] | None) -> None:
         self._padding = padding
@@ -91,9 +108,10 @@ class _Lines:
         return self._padding.sub(r"\1", line) if self._padding and len(self._record) == 1 else line
 
     def begin_record(self) -> int:
-        """The number of the next line."""
+        """Start a new record, and return the number of its first line."""
         self._number += len(self._record)
-        self._record, self._length = [], 0
+        self._record = []
+        self._length = 0
         return self._number
 
     def rewind(self, error: csv.Error) -> None:
@@ -105,6 +123,7 @@ class _Lines:
 
 
 def _records(lines: _Lines, delimiter: str, padded: bool, options: ReadOptions) -> Iterator[Record]:
+    """Yield each record's line number and cells, or an error row, or None if it is blank."""
     reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=padded, strict=True)
     is_first = not options.header
     while True:
@@ -119,7 +138,8 @@ def _records(lines: _Lines, delimiter: str, padded: bool, options: ReadOptions) 
             advice = advice if options.lenient and "after" in str(error) else ""
             yield FileRow(line, error=f"The row is not valid CSV: {error}{advice}", malformed=True)
             continue
-        if not (text := "".join(cells)).strip():
+        text = "".join(cells)
+        if not text.strip():
             yield None
         elif len(cells) - cells.count("") > VALUES_MAX // 2:
             yield FileRow(line, error=TOO_MANY_VALUES, malformed=is_first)

@@ -30,14 +30,18 @@ Records: TypeAlias = Sequence[bytes | ItemChange]
 
 
 def export_lines(records: Records, export_format: ExportFormat) -> bytes:
-    """One line for each record."""
+    """Encode each record as one line."""
     return b"".join(map(_ion_line if export_format == "ION" else _json_line, records))
 
 
 def _json_line(record: bytes | ItemChange) -> bytes:
     if not isinstance(record, ItemChange):
         return b'{"Item":%b}\n' % record
-    images = (record.old and b',"OldImage":' + record.old) + (record.new and b',"NewImage":' + record.new)
+    images = b""
+    if record.old:
+        images += b',"OldImage":' + record.old
+    if record.new:
+        images += b',"NewImage":' + record.new
     return b'{"Metadata":{"WriteTimestampMicros":{"N":"%d"}},"Keys":%b%b}\n' % (record.time_us, record.keys, images)
 
 
@@ -51,17 +55,20 @@ def _ion_line(record: bytes | ItemChange) -> bytes:
 
 
 def _struct(item: Item) -> str:
+    """Format an item as an Ion struct."""
     return "{" + ",".join([f"{_symbol(name)}:{_value(value)}" for name, value in item.items()]) + "}"
 
 
 @lru_cache(maxsize=256)
 def _symbol(name: str) -> str:
+    """Format a name as an Ion symbol, in quotes unless it is an identifier."""
     if _IDENTIFIER.fullmatch(name):
         return name
     return "'" + orjson.dumps(name).decode()[1:-1].replace("'", "\\'") + "'"
 
 
 def _value(value: AttributeValue) -> str:
+    """Format a value as Ion text. A number is a decimal, which needs a point, and a set is an annotated list."""
     ((kind, content),) = value.items()
     match kind:
         case "S" | "BOOL":

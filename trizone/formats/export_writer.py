@@ -31,9 +31,10 @@ SLICE_RECORDS: Final = {"DYNAMODB_JSON": 500, "ION": 32}
 """How many records are encoded before other requests get their turn."""
 _RECEIPTS: Final = "_receipts/"
 _GZIP: Final = 31
+"""The `wbits` that selects the gzip format."""
 
 RecordSource: TypeAlias = Callable[[bytes], AsyncIterator[RecordPage]]
-"""The pages after a position that one of its pages had; all of them for b""."""
+"""A function that yields the pages after a `RecordPage.position`, or all pages for an empty position."""
 
 
 class ExportState(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -54,6 +55,8 @@ class _Receipt(msgspec.Struct, frozen=True):
 
 
 class _OpenFile:
+    """A data file that is being compressed in memory. `length` counts its uncompressed bytes."""
+
     def __init__(self, export: Export) -> None:
         self._format = export.format
         self._compressor = isal_zlib.compressobj(2, wbits=_GZIP)
@@ -113,32 +116,40 @@ class ExportWriter:
             files = await self._files(state)
             for key, data in manifests(self._export, files, state.size, self._clock.wall()).items():
                 await self._store.put(key, data)
-            await self._save(state := msgspec.structs.replace(state, published=True))
+            state = msgspec.structs.replace(state, published=True)
+            await self._save(state)
         with contextlib.suppress(AccessDeniedError):  # the export is valid in a bucket that forbids deleting or listing
             await self._delete_leftovers(files)
         return state
 
     async def _write_data(self, source: RecordSource, state: ExportState) -> ExportState:
+        """Write the data files for all records after the checkpoint, and return the last checkpoint."""
         file = _OpenFile(self._export)
         async with read_ahead(source(state.position)) as pages:
             async for page in pages:
                 if file.length >= FILE_BYTES:
-                    state, file = await self._finish(file, state), _OpenFile(self._export)
+                    state = await self._finish(file, state)
+                    file = _OpenFile(self._export)
                 await file.add(page.records)
-                items, size = state.items + len(page.records), state.size + page.size
+                items = state.items + len(page.records)
+                size = state.size + page.size
                 state = ExportState(page.position, page.fraction, items, size, state.receipt)
         return await self._finish(file, msgspec.structs.replace(state, written=True))
 
     async def _finish(self, file: _OpenFile, state: ExportState) -> ExportState:
+        """Upload a data file and its receipt, then save and return a checkpoint that names the receipt."""
         name = self._random.bytes(8)
         receipt = _Receipt(await file.upload(self._store, self._export.data_key(name)), state.receipt)
         await self._store.put(self._export.key(_RECEIPTS + name.hex()), msgspec.json.encode(receipt))
         self._receipts[name.hex()] = receipt
-        await self._save(state := msgspec.structs.replace(state, receipt=name.hex()))
+        state = msgspec.structs.replace(state, receipt=name.hex())
+        await self._save(state)
         return state
 
     async def _files(self, state: ExportState) -> list[DataFile]:
-        files, name = [], state.receipt
+        """Return the complete data files, oldest first, by following the chain of receipts."""
+        files = []
+        name = state.receipt
         while name:
             if name not in self._receipts:
                 data = await self._store.get(self._export.key(_RECEIPTS + name))
@@ -152,5 +163,6 @@ class ExportWriter:
         """Delete the receipts, and the files of interrupted workers: ImportTable reads the folder, not the manifest."""
         kept = {file.key for file in files or data_files(await self._store.get(self._export.key(FILES)))}
         for prefix in (self._export.data_prefix, self._export.key(_RECEIPTS)):
-            for key in [each.key async for each in self._store.list(prefix) if each.key not in kept]:
+            leftovers = [each.key async for each in self._store.list(prefix) if each.key not in kept]
+            for key in leftovers:
                 await self._store.delete(key)

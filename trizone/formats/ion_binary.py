@@ -1,6 +1,9 @@
 """Parses binary Ion 1.0, by the format's specification, at a bounded cost for each top-level value.
 
 amazon.ion cannot be stopped inside a value or a symbol table, and its C extension crashes at a name that is not UTF-8.
+
+Each value begins with a descriptor byte. Its high four bits are the type (`kind`), and the rest the length (`size`).
+Names and annotations are symbols: indexes into a table that the file defines.
 """
 
 from __future__ import annotations
@@ -20,16 +23,34 @@ NUMBER_TOO_LONG: Final = "A number has more than 1,000 digits"
 
 _NUMBER_BYTES_MAX: Final = 416
 _SYMBOL_BYTES_MAX: Final = 64 << 20
-"""Of all symbols that are in use at once, with `_SYMBOL_BYTES` for each."""
+"""The largest symbol table. Each symbol counts as its length plus `_SYMBOL_BYTES`."""
 _SYMBOL_BYTES: Final = 64
 _STEP_BYTES: Final = 8 << 10
+"""The parser pauses after this many bytes, so that its caller can do other work."""
 TABLE: Final = "$ion_symbol_table"
 _SYSTEM_SYMBOLS: Final = (
-    *(None, "$ion", "$ion_1_0", TABLE, "name", "version", "imports", "symbols", "max_id", "$ion_shared_symbol_table"),
+    None,
+    "$ion",
+    "$ion_1_0",
+    TABLE,
+    "name",
+    "version",
+    "imports",
+    "symbols",
+    "max_id",
+    "$ion_shared_symbol_table",
 )
+# The type codes.
 (_PAD, _BOOL, _POSITIVE, _NEGATIVE, _FLOAT, _DECIMAL, _TIME, _SYMBOL) = range(8)
 (_STRING, _CLOB, _BLOB, _LIST, _SEXP, _STRUCT, _ANNOTATED) = range(8, 15)
-_LONG, _NULL = 14, 15
+# The special length codes.
+_LONG = 14  # the length follows as a VarUInt
+_NULL = 15
+_LENGTH_MASK: Final = 0x0F
+_SORTED_STRUCT: Final = _STRUCT << 4 | 1
+"""The descriptor of a struct with sorted fields, whose length always follows as a VarUInt."""
+_HEAD_BYTES_MAX: Final = 12
+"""Enough for a descriptor and any valid length."""
 
 
 class AnnotatedList(list[Any]):
@@ -60,27 +81,32 @@ class SymbolTable:
 
     def take(self, table: Mapping[str | None, Any]) -> None:
         """Replace or extend the symbols. Raises ValueError and FileError."""
-        imports, symbols = table.get("imports"), table.get("symbols")
-        for each in imports if isinstance(imports, list) else ():
-            if isinstance(each, Mapping) and each.get("name", "$ion") != "$ion":
-                raise ValueError(f"The shared symbol table {each['name']!r} is unknown")
+        imports = table.get("imports")
+        symbols = table.get("symbols")
+        if isinstance(imports, list):
+            for each in imports:
+                if isinstance(each, Mapping) and each.get("name", "$ion") != "$ion":
+                    raise ValueError(f"The shared symbol table {each['name']!r} is unknown")
         if imports != TABLE:
-            self._symbols, self._bytes = list(_SYSTEM_SYMBOLS), 0
-        added = [each if isinstance(each, str) else None for each in symbols] if isinstance(symbols, list) else []
+            self._symbols = list(_SYSTEM_SYMBOLS)
+            self._bytes = 0
+        added: list[str | None] = []
+        if isinstance(symbols, list):
+            added = [each if isinstance(each, str) else None for each in symbols]
         self._symbols += added
         self._bytes += sum(_SYMBOL_BYTES + len(each or "") for each in added)
         if self._bytes > _SYMBOL_BYTES_MAX:
             raise FileError("The symbol table is larger than 64 MB")
 
     def text(self, number: int) -> str | None:
-        """Raises ValueError."""
+        """Return a symbol's text, or None if it has none. Raises ValueError if the symbol is not defined."""
         if number >= len(self._symbols):
             raise ValueError(f"the symbol {number} is not defined")
         return self._symbols[number]
 
 
 def binary_values(content: io.BufferedReader, values_max: int) -> Iterator[Any]:
-    """The top-level values, and `NO_VALUE`. Raises FileError."""
+    """Yield the top-level values, and `NO_VALUE`. Raises FileError."""
     parser = _BinaryParser(values_max)
     try:
         while data := _top_level(content):
@@ -90,14 +116,16 @@ def binary_values(content: io.BufferedReader, values_max: int) -> Iterator[Any]:
 
 
 def _top_level(content: io.BufferedReader) -> bytes:
-    """The bytes of the next value; none at the end."""
+    """Read the bytes of the next top-level value. The result is empty at the end of the file."""
     if not (head := content.read(1)):
         return b""
     if head[0] == VERSION_MARKER[0]:
         return head + content.read(len(VERSION_MARKER) - 1)
     if _has_long_length(head[0]):
-        while (byte := content.read(1)) and (head := head + byte)[-1] < 0x80 and len(head) < 12:
-            pass
+        while byte := content.read(1):
+            head += byte
+            if byte[0] & 0x80 or len(head) >= _HEAD_BYTES_MAX:  # the high bit ends a VarUInt
+                break
     start, end = _extent(head, 0)
     if end > RECORD_BYTES_MAX:
         raise FileError(RECORD_TOO_LARGE)
@@ -105,21 +133,21 @@ def _top_level(content: io.BufferedReader) -> bytes:
 
 
 def _has_long_length(descriptor: int) -> bool:
-    return descriptor & 15 == _LONG or descriptor == _STRUCT << 4 | 1
+    return descriptor & _LENGTH_MASK == _LONG or descriptor == _SORTED_STRUCT
 
 
 def _extent(data: bytes, at: int) -> tuple[int, int]:
-    """Where the content of the value at `at` begins and ends."""
+    """Return where the content of the value at `at` begins and ends."""
     descriptor = data[at]
     if _has_long_length(descriptor):
         length, at = _unsigned(data, at + 1)
         return at, at + length
-    empty = descriptor & 15 == _NULL or descriptor >> 4 == _BOOL
-    return at + 1, at + 1 + (0 if empty else descriptor & 15)
+    empty = descriptor & _LENGTH_MASK == _NULL or descriptor >> 4 == _BOOL
+    return at + 1, at + 1 + (0 if empty else descriptor & _LENGTH_MASK)
 
 
 def _unsigned(data: bytes, at: int) -> tuple[int, int]:
-    """A VarUInt, and the place after it."""
+    """Decode a VarUInt, and return it with the offset after it."""
     number = 0
     for end, byte in enumerate(data[at : at + 10], at + 1):
         number = number << 7 | byte & 0x7F
@@ -129,6 +157,8 @@ def _unsigned(data: bytes, at: int) -> tuple[int, int]:
 
 
 class _BinaryParser:
+    """The parser of one file. Each top-level value may contain up to `values_max` values."""
+
     def __init__(self, values_max: int) -> None:
         self._values_max = values_max
         self._symbols = SymbolTable()
@@ -136,12 +166,13 @@ class _BinaryParser:
         self._left = 0
 
     def parse(self, data: bytes) -> Iterator[Any]:
-        """Pauses, and then the value."""
+        """Parse one top-level value. Yield `NO_VALUE` at each pause, and then the value."""
         if data == VERSION_MARKER:
             self._symbols.take({})
             yield NO_VALUE
             return
-        self._data, self._left = data, self._values_max
+        self._data = data
+        self._left = self._values_max
         top: list[Any] = []
         yield from self._fill(top)
         value: Any = top[0] if top else NO_VALUE
@@ -152,7 +183,11 @@ class _BinaryParser:
         yield NO_VALUE if kind == _SYMBOL and value == "$ion_1_0" else value
 
     def _fill(self, container: Any) -> Iterator[object]:
-        at, end, name, pause_at = 0, len(self._data), 0, _STEP_BYTES
+        """Parse the data into `container`, without recursion. Yield `NO_VALUE` at each pause."""
+        at = 0
+        end = len(self._data)  # where the current container ends
+        name = 0
+        pause_at = _STEP_BYTES
         parents: list[tuple[Any, int]] = []
         while at < end or parents:
             if at == end:
@@ -161,7 +196,8 @@ class _BinaryParser:
             if at > pause_at:
                 pause_at = at + _STEP_BYTES
                 yield NO_VALUE
-            if in_struct := type(container) is dict:
+            in_struct = type(container) is dict
+            if in_struct:
                 name, at = _unsigned(self._data, at)
             names, kind, size, start, at = self._head(at, end)
             self._spend(1)
@@ -176,10 +212,12 @@ class _BinaryParser:
                 container.append(value)
             if kind >= _LIST and start < at:
                 parents.append((container, end))
-                container, at, end = value, start, at
+                container = value
+                end = at
+                at = start
 
     def _head(self, at: int, limit: int) -> tuple[tuple[str | None, ...], int, int, int, int]:
-        """The annotations of the value at `at`, the two halves of its type descriptor, and its content's extent."""
+        """Return the annotations, type code and length code of the value at `at`, and its content's start and end."""
         names: tuple[str | None, ...] = ()
         start, end = _extent(self._data, at)
         if self._data[at] >> 4 == _ANNOTATED and end <= limit:
@@ -209,22 +247,25 @@ class _BinaryParser:
             return _Foreign("a timestamp")
         number = int.from_bytes(content)
         if kind == _SYMBOL:
-            return NO_TEXT if (text := self._text(number)) is None else text
+            text = self._text(number)
+            return NO_TEXT if text is None else text
         if kind == _NEGATIVE and not number:
             raise ValueError("an integer is negative zero")
         return number if kind == _POSITIVE else -number
 
     def _annotations(self, at: int) -> tuple[tuple[str | None, ...], int]:
+        """Return the annotations at `at`, and the offset of the value that they annotate."""
         length, at = _unsigned(self._data, at)
-        self._spend(max(0, length - 3))  # that of a set is free
-        names, end = [], at + length
+        self._spend(max(0, length - 3))  # a set's annotation does not count
+        names = []
+        end = at + length
         while at < end:
             number, at = _unsigned(self._data, at)
             names.append(self._symbols.text(number))
         return tuple(names), at
 
     def _text(self, number: int) -> str | None:
-        """Each use of a symbol adds its text to the item's size."""
+        """Return a symbol's text, and count its length against the limit: each use adds to the item's size."""
         text = self._symbols.text(number)
         self._spend(len(text or ""))
         return text
@@ -246,8 +287,11 @@ def _container(kind: int, annotations: tuple[str | None, ...]) -> Any:
 
 
 def _decimal(content: bytes) -> Decimal:
-    """The exponent is a VarInt and the coefficient an Int: the first bit of each number is its sign."""
+    """Decode a decimal: a VarInt exponent with the sign bit 0x40, then an Int coefficient with the sign bit 0x80."""
     exponent, at = _unsigned(bytes([content[0] & 0xBF]) + content[1:10], 0)
     digits = content[at:] or b"\0"
     coefficient = int.from_bytes(bytes([digits[0] & 0x7F]) + digits[1:])
-    return Decimal(f"{'-' * (digits[0] >> 7)}{coefficient}E{-exponent if content[0] & 0x40 else exponent}")
+    if content[0] & 0x40:
+        exponent = -exponent
+    sign = "-" if digits[0] & 0x80 else ""
+    return Decimal(f"{sign}{coefficient}E{exponent}")

@@ -2,7 +2,10 @@
 
 In version 0.15 the extension crashes the process at a name that is not UTF-8, and needs quadratic time for a long
 integer. It also builds values of any size, keeps every symbol table, and copies a symbol for each use of its id. So it
-sees neither tables nor ids: `ion_symbols` resolves them.
+sees neither tables nor ids: this module prefixes their tokens with `MARK`, which makes them ordinary symbols, and
+`ion_symbols` resolves them after parsing.
+
+The text is checked in pieces. The "open token" is the end of a piece, held back because the next piece may continue it.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ _TO_MARK: Final = re.compile(
 
 
 def _tokens(ids: str) -> re.Pattern[str]:
-    """Matches punctuation, names, strings, numbers, blobs, long strings, symbols and comments.
+    """Return a pattern for a run of punctuation, names, strings, numbers, blobs, long strings, symbols and comments.
 
     It stops at a long number, a symbol table, one of `ids`, and a token that may continue in the next piece of text.
     """
@@ -68,7 +71,7 @@ _VALUE: Final = re.compile(
 
 
 def text_values(content: io.BufferedReader, encoding: str, values_max: int) -> Iterator[Any]:
-    """The top-level values, and `NO_VALUE`. Raises FileError at a syntax error."""
+    """Yield the top-level values, with `NO_VALUE` for a symbol table or version. Raises FileError at a syntax error."""
     source = _CheckedText(text_of(content, encoding), values_max)
     symbols = MarkedSymbols(values_max)
     model = _MODEL.MAY_BE_BARE | _MODEL.SYMBOL_AS_TEXT | _MODEL.STRUCT_AS_STD_DICT
@@ -87,16 +90,21 @@ def text_values(content: io.BufferedReader, encoding: str, values_max: int) -> I
 
 
 class _CheckedText:
-    """Returns the text before a problem as UTF-8, and keeps the error that the parser would replace with its own."""
+    """The file that amazon.ion reads: checked and marked text in UTF-8, which ends at the first problem.
+
+    The problem is kept in `error`, because the parser would replace an exception with its own.
+    """
 
     def __init__(self, text: io.TextIOWrapper, values_max: int) -> None:
         self._text = text
         self._values_max = values_max
         self._piece = io.BytesIO()
         self._open_token = ""
-        self._problem: FileError | None = None
-        self._length = self._values = 0
-        self._ended = self.has_marks = False
+        self._problem: FileError | None = None  # raised once the text before it has been read
+        self._length = 0  # the current record's bytes
+        self._values = 0  # the current record's values
+        self._ended = False
+        self.has_marks = False
         self.error: Exception | None = None
 
     def begin_record(self) -> None:
@@ -124,30 +132,38 @@ class _CheckedText:
         return data
 
     def _checked(self, length: int) -> str:
+        """Read `length` more characters, check the limits, and return the complete tokens with their marks."""
         try:
             piece = self._text.read(length)
         except UnicodeError:
-            piece, self._problem = "", FileError(f"The file is not valid {self._text.encoding}")
+            piece = ""
+            self._problem = FileError(f"The file is not valid {self._text.encoding}")
         if not is_decoded(piece):
-            piece, self._problem = _UNDECODED.split(piece, maxsplit=1)[0], NotUtf8Error()
+            piece = _UNDECODED.split(piece, maxsplit=1)[0]
+            self._problem = NotUtf8Error()
         self._ended = not piece or bool(self._problem)
-        text = self._open_token + piece + "\n" * self._ended
+        text = self._open_token + piece
+        if self._ended:
+            text += "\n"  # closes the last token, and is removed below
         parts, end = self._closed_tokens(text)
         self._open_token = text[end:]
         if self._length + len(text) > _UNCOUNTED_BYTES:
             self._values += sum(1 for _ in _VALUE.finditer(text, 0, end))
             if self._values > self._values_max:
                 raise FileError(TOO_MANY_VALUES)
-        self._length -= len(parts) // 2 * len(MARK)
+        marks = len(parts) // 2
+        self._length -= marks * len(MARK)  # they are no part of the record
         if _LONG_NUMBER.match(self._open_token):
-            self._problem, self._ended = FileError(NUMBER_TOO_LONG), True
+            self._problem = FileError(NUMBER_TOO_LONG)
+            self._ended = True
         elif self._ended:
             return ("".join(parts) + self._open_token)[:-1]
         return "".join(parts)
 
     def _closed_tokens(self, text: str) -> tuple[list[str], int]:
-        """The text before the open token, as unchanged and marked parts in turn, and where that token begins."""
-        parts, at = [], 0
+        """Return the text before the open token, as unchanged and marked parts in turn, and that token's offset."""
+        parts = []
+        at = 0
         while True:
             plain = (_TOKENS_AFTER_MARK if self.has_marks else _TOKENS).match(text, at)
             assert plain is not None
@@ -155,4 +171,5 @@ class _CheckedText:
             if not (token := _TO_MARK.match(text, plain.end())):
                 return parts, plain.end()
             parts.append(marked(token[0]))
-            at, self.has_marks = token.end(), True
+            at = token.end()
+            self.has_marks = True

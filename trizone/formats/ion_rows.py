@@ -20,7 +20,7 @@ _SETS = {f"$dynamodb_{kind}": kind for kind in ("SS", "NS", "BS")}
 
 
 def ion_rows(content: io.BufferedReader, options: ReadOptions) -> Rows:
-    """One row for each top-level value. Raises FileError at a syntax error."""
+    """Yield one row for each top-level value. Raises FileError at a syntax error."""
     if content.peek(len(VERSION_MARKER)).startswith(VERSION_MARKER):
         values = binary_values(content, options.values_max)
     else:
@@ -31,7 +31,7 @@ def ion_rows(content: io.BufferedReader, options: ReadOptions) -> Rows:
 
 
 def _row(number: int, value: Any, options: ReadOptions) -> FileRow:
-    if isinstance(value, Mapping) and value.keys() == {"Record"}:
+    if isinstance(value, Mapping) and value.keys() == {"Record"}:  # a change in an incremental export
         value = value["Record"]
     record = dict(value) if isinstance(value, Mapping) else value
     try:
@@ -43,6 +43,7 @@ def _row(number: int, value: Any, options: ReadOptions) -> FileRow:
 
 
 def _tagged(value: Any) -> AttributeValue:
+    """Convert an Ion value to DynamoDB JSON. Raises ValueError."""
     match value:
         case str():
             return {"S": str(value)}
@@ -66,7 +67,8 @@ def _tagged(value: Any) -> AttributeValue:
 def _list_or_set(value: list[Any]) -> AttributeValue:
     members = [_tagged(each) for each in value]
     in_text = (each.text for each in getattr(value, "ion_annotations", ()))
-    for annotation in value.annotations if isinstance(value, AnnotatedList) else in_text:
+    names = value.annotations if isinstance(value, AnnotatedList) else in_text
+    for annotation in names:
         if kind := _SETS.get(annotation or ""):
             if any(kind[0] not in member for member in members):
                 raise ValueError(f"A list with the annotation {annotation} has a member of another type")

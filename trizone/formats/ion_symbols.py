@@ -1,6 +1,8 @@
 """Resolves the symbol tables and ids of text Ion, at the same bounded cost as those of binary Ion.
 
-Their tokens reach amazon.ion with `MARK` in front, so that it takes them for ordinary symbols.
+An id such as `$10` refers to an entry of the file's symbol table. amazon.ion would resolve ids without any limit, so
+`ion_parser.py` prefixes these tokens with `MARK`, and the library parses them as ordinary symbols. This module then
+replaces the marked symbols in each parsed value.
 """
 
 from __future__ import annotations
@@ -17,10 +19,12 @@ from trizone.formats.rows import TOO_MANY_VALUES, FileError
 MARK: Final = "zQ7x4Kj9v2Wm"
 """Arbitrary, so that no real text begins with it."""
 VERSION: Final = "$ion_1_0"
+_VERSION_ID: Final = "$2"
+"""The id of `VERSION` among Ion's system symbols."""
 
 
 def marked(token: str) -> str:
-    """A symbol with the mark. A quoted one also gets an underscore, because '$10' is no id."""
+    """Prefix a symbol with the mark. A quoted one also gets an underscore, because '$10' is no id."""
     return f"'{MARK}_{token[1:]}" if token.startswith("'") else MARK + token
 
 
@@ -32,7 +36,10 @@ class MarkedSymbols:
         self._values_max = self._left = values_max
 
     def resolved(self, value: Any) -> Any:
-        """A top-level value without marks; `NO_VALUE` for a table or a version. Raises ValueError and FileError."""
+        """Return a top-level value with its marked symbols resolved. Raises ValueError and FileError.
+
+        A symbol table or a version marker updates the symbols instead, and gives `NO_VALUE`.
+        """
         self._left = self._values_max
         names = self._annotations(value)
         if not names and isinstance(value, str) and value == MARK + VERSION:
@@ -51,13 +58,18 @@ class MarkedSymbols:
                 container.update(members)
         if is_table:
             self._symbols.take(top[0] or {})
-        return NO_VALUE if is_table or (isinstance(value, str) and value == MARK + "$2") else top[0]
+            return NO_VALUE
+        if isinstance(value, str) and value == MARK + _VERSION_ID:
+            return NO_VALUE
+        return top[0]
 
     def _member(self, value: Any, pending: list[Any]) -> Any:
+        """Return a resolved member. If it is a container, add it to `pending` for its own members."""
         if isinstance(value, IonPySymbol):
             value = value if value.text is None else value.text
         if isinstance(value, str):
-            return NO_TEXT if (text := self._text(value)) is None else text
+            text = self._text(value)
+            return NO_TEXT if text is None else text
         if isinstance(value, list) and (names := self._annotations(value)):
             value = AnnotatedList(value)
             value.annotations = names
@@ -69,7 +81,7 @@ class MarkedSymbols:
         return tuple(self._unmarked(each.text) for each in getattr(value, "ion_annotations", ()))
 
     def _text(self, name: str | None) -> str | None:
-        """Each use of an id adds its text to the item's size."""
+        """Return a name's text. That of an id counts against the limit, because each use adds to the item's size."""
         text = self._unmarked(name)
         if name and name.startswith(MARK + "$"):
             self._left -= len(text or "")
@@ -78,7 +90,10 @@ class MarkedSymbols:
         return text
 
     def _unmarked(self, name: str | None) -> str | None:
+        """Remove the mark from a name, and look it up if it is an id."""
         if name is None or not name.startswith(MARK):
             return name
         token = name.removeprefix(MARK)
-        return self._symbols.text(int(token[1:])) if token[0] == "$" and token[1].isdigit() else token.removeprefix("_")
+        if token[0] == "$" and token[1].isdigit():
+            return self._symbols.text(int(token[1:]))
+        return token.removeprefix("_")

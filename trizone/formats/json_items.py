@@ -1,4 +1,8 @@
-"""Turns one JSON record into a row, whether its values are typed or plain. Pure."""
+"""Turns one JSON record of an import into a row. Pure.
+
+An item is either typed, as {"id": {"S": "a"}}, or plain, as {"id": "a"}. Its partition key decides which. A typed item
+is standard if DynamoDB would accept it; `sdk_values.py` repairs the others. Doubtful values get warnings in `Findings`.
+"""
 
 from __future__ import annotations
 
@@ -33,22 +37,26 @@ from trizone.formats.sdk_values import (
 from trizone.formats.streams import is_decoded
 
 TAGGED: Final = "tagged-json"
+"""The --format in which plain items have sets and binary values, as {"$SS": …} and {"$B": …}."""
 NOT_AN_OBJECT: Final = "Expected an object with the attributes of an item"
 exact: Final = json.JSONDecoder(parse_float=ExactNumber, parse_int=ExactNumber, parse_constant=ExactNumber).decode
+"""Decodes JSON more slowly than `decoded`, but keeps every digit."""
 
 
 def decoded(text: str, options: ReadOptions) -> Any:
-    """The value, with numbers that may have lost digits. Raises ValueError."""
+    """Decode a record quickly. Its numbers may lose digits. Raises ValueError."""
     if has_too_many_values(text, options):
         raise TooManyValuesError(TOO_MANY_VALUES)
     try:
         return orjson.loads(text)
     except orjson.JSONDecodeError as error:
-        raise ValueError(f"Invalid JSON: {error.msg}") if is_decoded(text) else NotUtf8Error() from None
+        if not is_decoded(text):
+            raise NotUtf8Error from None
+        raise ValueError(f"Invalid JSON: {error.msg}") from None
 
 
 class JsonItems:
-    """Makes the rows of one file."""
+    """The converter from records to rows for one file."""
 
     def __init__(self, options: ReadOptions, findings: Findings) -> None:
         self.options = options
@@ -57,26 +65,27 @@ class JsonItems:
         """Whether the file is a model of NoSQL Workbench, in whose maps a null is a value."""
 
     def is_record(self, value: object) -> bool:
-        """Whether it is a line of an export or has the table's key. Whatever else it looks like, it is then a row."""
+        """Return whether a value is a line of an export or has the table's key, and so is certainly a single row."""
         if type(value) is not dict:
             return False
         keys = self.options.keys
         return bool(keys and keys[0] in value) or value.keys() == {"Item"} or is_change(value)
 
     def row(self, line: int, text: str, value: Any = None) -> FileRow:
-        """For an item or a line of an export. `value` is the result of `decoded`, if the caller has it."""
+        """Return the row for an item or a line of an export. `value` is the decoded text, if the caller has it."""
         try:
             value = decoded(text, self.options) if value is None else value
         except ValueError as error:
             return error_row(line, error, malformed=True)
         if type(value) is not dict:
             return FileRow(line, error=NOT_AN_OBJECT, malformed=True)
-        member = ""
+        member = ""  # the member that holds the item, unless the object is the item itself
         if is_change(value):
             member = "Keys" if value.get("NewImage") is None else "NewImage"
         elif value.keys() == {"Item"} and type(value["Item"]) is dict:
             member = "Item"
-        item, key = value[member] if member else value, "".join(self.options.keys[:1])
+        item = value[member] if member else value
+        key = self.options.keys[0] if self.options.keys else ""
         if text.count(f'"{member or key}"') > 1 and "twice" not in self.findings.notes:
             self._note_repeated_name(line, text)
         try:
@@ -93,7 +102,10 @@ class JsonItems:
         return FileRow(line, item, deleted=member == "Keys")
 
     def item(self, line: int, value: Any, like: Any = None) -> Any:
-        """A result of `exact` in DynamoDB JSON. It is typed if `like` is. Raises ValueError and RecursionError."""
+        """Convert an object that `exact` decoded to DynamoDB JSON. Raises ValueError and RecursionError.
+
+        For an object without the key, the item `like` decides whether it is read as typed or as plain.
+        """
         if type(value) is not dict:
             raise ValueError(NOT_AN_OBJECT)
         if self._is_typed(like or value):
@@ -102,7 +114,8 @@ class JsonItems:
         for name, each in value.items():
             if type(each) not in (dict, list):
                 continue
-            if (tagged := typed_value(tagged_objects(each), tags=True)) == item[name]:
+            tagged = typed_value(tagged_objects(each), tags=True)
+            if tagged == item[name]:  # it has no set or binary value
                 if type(each) is dict and len(each) == 1 and _is_valid({name: each}):
                     advice = "but the key is plain, so it is stored as a map; give all attributes a type, or none"
                     self.findings.note("mixed", line, f"{name!r} looks like DynamoDB JSON, {advice}")
@@ -124,22 +137,27 @@ class JsonItems:
         return item if present == item else self._standard(line, present)
 
     def _note_repeated_name(self, line: int, text: str) -> None:
+        """Warn if an object in the text has the same name twice."""
         try:
             parse_exact(text)
         except ValueError as error:
             self.findings.note("twice", line, f"{error}, and the last counts; give each item an object of its own")
 
     def _is_standard(self, line: int, item: dict[str, Any]) -> bool:
+        """Return whether DynamoDB would accept the item, and warn of members that it would ignore."""
         try:
             is_canonical = canonical_item(item) == item
         except ApiError:
             return False
-        for value in () if is_canonical else mixed_values(item.values()):
+        if is_canonical:
+            return True
+        for value in mixed_values(item.values()):
             advice = "keeps only the one that is a type; to store a map, put it in M and give each member a type"
             self.findings.note("members", line, f"A value with the members {str(list(value))[:100]} {advice}")
         return True
 
     def _standard(self, line: int, item: dict[str, Any]) -> dict[str, Any]:
+        """Convert a typed item to standard DynamoDB JSON, and warn of each repair. Raises ValueError."""
         standard = {}
         for name, value in item.items():
             repairs: set[str] = set()
@@ -152,7 +170,10 @@ class JsonItems:
         return standard
 
     def _is_typed(self, item: Any) -> bool:
-        """A key is a scalar, so it is an object only in DynamoDB JSON, or as a plain binary value."""
+        """Return whether an item is typed, judging by its key, or by all its values if it lacks the key.
+
+        A key is a scalar, so it is an object only in DynamoDB JSON, or as a plain binary value.
+        """
         if type(item) is not dict:
             return False
         key = item.get(self.options.keys[0]) if self.options.keys else None

@@ -1,4 +1,8 @@
-"""Reads items from JSON: lines of DynamoDB JSON and, if lenient, any layout and what other tools write."""
+"""Reads the rows of an imported JSON file.
+
+ImportTable takes only lines of DynamoDB JSON. With `ReadOptions.lenient`, the first lines decide whether the file is
+read line by line, or as a document whose values may span lines. `json_wrappers.py` finds the items in a document.
+"""
 
 from __future__ import annotations
 
@@ -27,11 +31,13 @@ PIECE_LENGTH: Final = 1 << 18
 SAMPLE_LINES: Final = 20
 
 _SCAN: Final = re.compile(r'\s*\{\s*("\w*Count"\s*:\s*\d+\s*,\s*)*"Items"\s*:\s*\[')
+"""The start of a Scan response."""
 _SEVERAL: Final = re.compile(r"\}\s*(,|\{)")
+"""The boundary between two objects on one line."""
 
 
 def json_rows(lines: Iterator[str], options: ReadOptions, findings: Findings) -> Rows:
-    """The file's rows. Raises FileError."""
+    """Yield the file's rows. Raises FileError."""
     if not options.lenient:
         yield from (None if line.isspace() else _strict_row(at, line, options) for at, line in enumerate(lines, 1))
         return
@@ -57,37 +63,45 @@ def _strict_row(line: int, text: str, options: ReadOptions) -> FileRow:
 
 
 def _is_cut(piece: str) -> bool:
+    """Return whether the line continues in the next piece."""
     return len(piece) == PIECE_LENGTH and not piece.endswith(("\r", "\n"))
 
 
 def _whole_lines(pieces: Iterator[str]) -> Iterator[str | None]:
-    """None stands for a line that is too long."""
+    """Join pieces into lines. Yield None for a line that is too long."""
     for piece in pieces:
-        parts, length = [piece], len(piece)
+        parts = [piece]
+        length = len(piece)
         while _is_cut(piece):
             piece = next(pieces, "")
-            if (length := length + len(piece)) <= LINE_LENGTH_MAX:
+            length += len(piece)
+            if length <= LINE_LENGTH_MAX:
                 parts.append(piece)
         yield "".join(parts) if length <= LINE_LENGTH_MAX else None
 
 
 def _is_document(start: list[str], items: JsonItems) -> bool:
-    """Whether the first lines begin an array, a Scan response, or an object that is long or has several lines. JSON
-    lines whose first line is broken do not."""
-    if not start or _SCAN.match(start[0]):
-        return bool(start)
+    """Return whether the first lines begin an array, a Scan response, or an object that is long or spans lines.
+
+    A file of JSON lines is no document, even if its first line is malformed.
+    """
+    if not start:
+        return False
+    if _SCAN.match(start[0]):
+        return True
     first = start[0].strip()
     if _is_cut(start[0]):
         return first.startswith("[") or (first.startswith("{") and not items.is_record(outline_of(first)))
     whole = [line.startswith("{") and line.rstrip().endswith("}") for line in start]
-    if start[1:] and all(whole[1:3]):
+    if len(start) > 1 and all(whole[1:3]):  # the next two lines are complete objects
         return False
     if first.startswith("{") and (first.endswith("}") or any(whole)):
-        return bool(start[1:]) and _is_unfinished(first)
+        return len(start) > 1 and _is_unfinished(first)
     return first.startswith(("[", "{"))
 
 
 def _is_unfinished(line: str) -> bool:
+    """Return whether a line is valid JSON so far, but ends inside a value."""
     try:
         json.loads(line, parse_int=len)
     except json.JSONDecodeError as error:
@@ -98,12 +112,14 @@ def _is_unfinished(line: str) -> bool:
 
 
 def _line_rows(line: int, text: str, items: JsonItems) -> Rows:
+    """Yield the rows of one line, which has one record or a small document."""
     if "\x03" in text and not text.startswith("{"):
         text = _from_hive(text)
     try:
         value = decoded(text, items.options)
     except ValueError as error:
-        if "after" not in str(error) or not _SEVERAL.search(text):  # Firehose puts nothing between its records
+        has_trailing_text = "after" in str(error)  # orjson says "unexpected content after document"
+        if not has_trailing_text or not _SEVERAL.search(text):  # Firehose puts nothing between its records
             yield error_row(line, error, malformed=True)
             return
     else:
@@ -114,13 +130,13 @@ def _line_rows(line: int, text: str, items: JsonItems) -> Rows:
 
 
 def _from_hive(text: str) -> str:
-    """Hive and the first Data Pipeline write NAME ETX VALUE, with STX between the attributes."""
+    """Convert a line of Hive or the first Data Pipeline to JSON. It has NAME ETX VALUE, with STX between attributes."""
     pairs = (each.partition("\x03") for each in text.strip("\r\n\x02").split("\x02"))
     return "{" + ",".join(f"{json.dumps(name, ensure_ascii=False)}:{value}" for name, _, value in pairs) + "}"
 
 
 def _document_rows(text: JsonText, items: JsonItems, unit: str) -> Rows:
-    """The rows of a sequence of values."""
+    """Yield the rows of a sequence of values. A syntax error ends the `unit`, which is "file" or "line"."""
     walk = Walk(text, items)
     try:
         while text.peek():

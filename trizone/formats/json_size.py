@@ -10,9 +10,10 @@ _PIECE_BYTES: Final = 1 << 20
 
 
 def has_more_values(text: bytes, limit: int) -> bool:
-    """Whether the text has more than `limit` commas and opening brackets outside its strings. It may be incomplete."""
+    """Return whether JSON text, even if incomplete, has over `limit` commas and opening brackets outside strings."""
     if len(text) <= limit or count_marks(text) <= limit:
         return False
+    # Without escapes, each quote opens or closes a string. So every other part between quotes is outside the strings.
     text = text.replace(b"\\\\", b"").replace(b'\\"', b"")
     count = quotes = 0
     for at in range(0, len(text), _PIECE_BYTES):
@@ -25,7 +26,7 @@ def has_more_values(text: bytes, limit: int) -> bool:
 
 
 def has_too_many_values(text: str, options: ReadOptions) -> bool:
-    """Whether this JSON cannot be a valid record. In DynamoDB JSON a value takes a comma and a bracket."""
+    """Return whether the text has more values than any record. In DynamoDB JSON a value takes a comma and a bracket."""
     limit = 2 * options.values_max
     return len(text) > limit and has_more_values(text.encode(errors="replace"), limit)
 

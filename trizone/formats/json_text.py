@@ -1,4 +1,7 @@
-"""Steps through JSON text of any size and layout. It holds about one record's text."""
+"""A streaming JSON reader for import files of any size and layout. It buffers about one record's text.
+
+It finds where each value begins and ends, and leaves decoding to the caller.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +15,10 @@ from trizone.formats.json_size import has_too_many_values
 from trizone.formats.rows import RECORD_BYTES_MAX, TOO_MANY_VALUES, ReadOptions
 
 LINE_LENGTH_MAX: Final = 32 << 20
-"""Of a lenient record, which may have two items or much indentation."""
+"""The longest record under `ReadOptions.lenient`. A record may have two items or much indentation."""
 TOO_LONG: Final = "The record is larger than 32 MB"
 HEAD_LENGTH: Final = 1 << 16
+"""How many characters are read ahead. A value within this length is handled in one piece."""
 
 Outline: TypeAlias = dict[str, str]
 """The names of an object's members, each with the start of its value's text."""
@@ -22,6 +26,7 @@ Outline: TypeAlias = dict[str, str]
 _SPACE: Final = re.compile(r"[\s,\ufeff]+")
 _NAME: Final = re.compile(r'[\s,]*+("(?:[^"\\]++|\\.)*+")\s*+:\s*+')
 _FIRST_LENGTH: Final = 1 << 10
+"""How many characters of a value are examined at first, and are kept in an outline."""
 _TOKEN_LENGTH: Final = 16
 """An error this close to the end of a piece may be a word, number or escape that is cut in two."""
 _measure: Final = json.JSONDecoder(object_pairs_hook=len, parse_int=len, parse_float=len).raw_decode
@@ -33,7 +38,10 @@ class TooLargeError(Exception):
 
 
 class JsonText:
-    """Commas count as spaces. The methods raise JSONDecodeError, whose position counts from the current one."""
+    """A cursor in JSON text that arrives in pieces. Commas count as whitespace.
+
+    The methods raise JSONDecodeError, whose position is relative to the cursor.
+    """
 
     def __init__(self, pieces: Iterator[str], options: ReadOptions, line: int = 1) -> None:
         self.line = line
@@ -49,7 +57,7 @@ class JsonText:
         return self.ahead(1)
 
     def value(self) -> str:
-        """Take the text of the next value. Raises TooLargeError."""
+        """Consume the next value, and return its text. Raises TooLargeError."""
         self.peek()
         if not (length := self.measure(LINE_LENGTH_MAX)):
             raise TooLargeError(TOO_LONG)
@@ -59,18 +67,20 @@ class JsonText:
 
     def skip(self) -> None:
         """Pass over the next value, which may have any size."""
-        if (first := self.peek()) in ("[", "{") and not self.measure(HEAD_LENGTH):
-            for _ in self.elements() if first == "[" else self.members():
+        first = self.peek()
+        if first in ("[", "{") and not self.measure(HEAD_LENGTH):
+            children = self.elements() if first == "[" else self.members()
+            for _ in children:
                 self.skip()
         else:
             self.value()
 
     def elements(self) -> Iterator[None]:
-        """Stop at each element of an array, which the caller takes. null is an empty array."""
+        """Yield at each element of the next array. The caller must consume it. null counts as an empty array."""
         return self._inside("[]")
 
     def members(self) -> Iterator[str]:
-        """Stop at the value of each member of an object, which the caller takes, and give its name."""
+        """Yield the name of each member of the next object. The caller must consume the member's value."""
         for _ in self._inside("{}"):
             if self.peek() != '"':
                 raise json.JSONDecodeError("Expecting a name in double quotes", "", 0)
@@ -82,7 +92,10 @@ class JsonText:
             yield name
 
     def outline(self) -> Outline:
-        """Of the next object, without moving. If it is broken or larger than any item, of its first members."""
+        """Return the outline of the next object, without moving.
+
+        If the object is malformed or larger than any item, the outline has only its first members.
+        """
         try:
             length = self.measure(RECORD_BYTES_MAX)
         except (json.JSONDecodeError, TooLargeError):
@@ -90,7 +103,7 @@ class JsonText:
         return outline_of(self.ahead(length or HEAD_LENGTH))
 
     def measure(self, length_max: int) -> int:
-        """The length of the next value, or 0 if it is longer than that. Raises TooLargeError."""
+        """Return the length of the next value, or 0 if it exceeds `length_max`. Raises TooLargeError."""
         length = _FIRST_LENGTH
         while True:
             text = self.ahead(length)
@@ -109,8 +122,9 @@ class JsonText:
             length *= 2
 
     def ahead(self, length: int) -> str:
-        """The next characters; fewer only at the end. Each line break but the last becomes one LF."""
-        if (missing := self._at + length - len(self._text)) > 0:
+        """Return the next `length` characters, or fewer at the end. Each line break but the last becomes one LF."""
+        missing = self._at + length - len(self._text)
+        if missing > 0:
             parts = [self._text[self._at :]]
             while missing > -HEAD_LENGTH and (text := self._more()):
                 parts.append(text)
@@ -120,18 +134,21 @@ class JsonText:
         return self._text[self._at : self._at + length]
 
     def advance(self, length: int) -> None:
-        """Move on."""
+        """Move the cursor forward by `length` characters."""
         self.line += self._text.count("\n", self._at, self._at + length)
         self._at += length
 
     def _more(self) -> str:
-        text, missing = io.StringIO(), HEAD_LENGTH
+        """Read about `HEAD_LENGTH` more characters. A line break is held back until text follows it."""
+        text = io.StringIO()
+        missing = HEAD_LENGTH
         while missing > 0 and (piece := next(self._pieces, "")):
             missing -= text.write(self._line_break + piece.rstrip("\r\n"))
             self._line_break = "\n" if piece.endswith(("\r", "\n")) else ""
         return text.getvalue()
 
     def _inside(self, brackets: str) -> Iterator[None]:
+        """Consume a pair of brackets, and yield at each entry between them. null counts as empty."""
         if self.peek() != brackets[0]:
             if self.ahead(4) != "null":
                 raise json.JSONDecodeError(f"Expecting {brackets[0]!r}", "", 0)
@@ -146,8 +163,9 @@ class JsonText:
 
 
 def outline_of(text: str) -> Outline:
-    """Of the object with which the text begins, up to the first member that is broken, cut off or too deep."""
-    outline, at = {}, 1
+    """Return the outline of the object that begins the text, up to a member that is malformed, cut off or too deep."""
+    outline = {}
+    at = 1  # after the opening brace
     try:
         while name := _NAME.match(text, at):
             outline[json.loads(name[1])] = text[name.end() : name.end() + _FIRST_LENGTH]
@@ -158,7 +176,7 @@ def outline_of(text: str) -> Outline:
 
 
 def string_at(start: str) -> str:
-    """The string with which this text of an outline begins; empty for any other value."""
+    """Decode the string that begins a value of an `Outline`. Return "" for any other type."""
     try:
         return str(_measure(start)[0]) if start.startswith('"') else ""
     except json.JSONDecodeError:

@@ -1,7 +1,10 @@
 """Recognises the JSON that tools wrap around items, and reads the items in it one at a time. Pure.
 
 An object that has the table's key is an item, whatever its other attributes are called. Any other is compared with
-`WRAPPERS` by the names of its members. To read another tool's files, add a row there.
+`WRAPPERS` by the names of its members. To read another tool's files, add an entry there.
+
+The comparison uses the object's outline: its members' names, each with the start of its value's text. SDKs spell names
+differently, so most are compared folded: in lower case, without underscores.
 """
 
 from __future__ import annotations
@@ -20,17 +23,35 @@ from trizone.formats.workbench import has_auto_scaling, table_request
 from trizone.formats.write_requests import ACTIONS, MEMBERS, action_row, folded, request_row, stream_row, table_in
 
 LISTS: Final = "lists"
+"""The --format in which a file is an object with a list of items for each table."""
 TABLES_MAX: Final = 2_500
 """DynamoDB's default quota for a region."""
 
 FileRows: TypeAlias = Iterator[FileRow]
 Read: TypeAlias = Callable[["Walk", Outline], FileRows]
+"""A function that consumes the next object, given its folded outline, and yields the rows in it."""
 
 _CURSORS: Final = {"lastevaluatedkey", "nexttoken", "lastkey"}
 _RESPONSE: Final = {
-    *("count", "scannedcount", "consumedcapacity", *_CURSORS, "unprocessedkeys", "startedat", "tablename"),
-    *("responsemetadata", "$metadata", "@metadata", "resultmetadata", "sdkresponsemetadata", "sdkhttpmetadata"),
-    *("sdkhttpresponse", "httpstatuscode", "contentlength", "islastevaluatedkeyset", "isitemset", "isitemsset"),
+    "count",
+    "scannedcount",
+    "consumedcapacity",
+    *_CURSORS,
+    "unprocessedkeys",
+    "startedat",
+    "tablename",
+    "responsemetadata",
+    "$metadata",
+    "@metadata",
+    "resultmetadata",
+    "sdkresponsemetadata",
+    "sdkhttpmetadata",
+    "sdkhttpresponse",
+    "httpstatuscode",
+    "contentlength",
+    "islastevaluatedkeyset",
+    "isitemset",
+    "isitemsset",
 }
 """The members beside the items in the responses of the CLI, the SDKs and AppSync."""
 _REQUEST: Final = {"returnconsumedcapacity", "returnitemcollectionmetrics", "clientrequesttoken"}
@@ -42,15 +63,16 @@ _WRITES: Final = re.compile(r'\[\s*\{\s*"(put|delete)_?request"', re.IGNORECASE)
 
 
 class Walk:
-    """Reads the values of a text. The methods raise what `JsonText` raises."""
+    """A pass through one JSON text. Each method consumes the next value, and raises what `JsonText` raises."""
 
     def __init__(self, text: JsonText, items: JsonItems) -> None:
         self.text = text
         self.items = items
 
     def value(self, *, top: bool = False) -> FileRows:
-        """The rows in the next value."""
-        text, first = self.text, self.text.peek()
+        """Yield the rows in the next value. `top` says that it is in no array."""
+        text = self.text
+        first = text.peek()
         if first == "[":
             for _ in text.elements():
                 yield from self.value()
@@ -58,20 +80,23 @@ class Walk:
             yield self.item()
         elif (row := self._small_record(top)) is not None:
             yield row
-        elif read := recognise(outline := text.outline(), self.items, top=top):
-            yield from read(self, {folded(name): start for name, start in outline.items()})
         else:
-            yield self.item()
+            outline = text.outline()
+            if read := recognise(outline, self.items, top=top):
+                yield from read(self, {folded(name): start for name, start in outline.items()})
+            else:
+                yield self.item()
 
     def item(self) -> FileRow:
-        """The next value as an item."""
+        """Read the next value as an item."""
         return self.items.row(self.text.line, self.text.value())
 
     def record(self, row_of: Callable[[JsonItems, int, Any], FileRow]) -> FileRow:
-        """The row that a function makes of the next value."""
-        line, text = self.text.line, self.text.value()
+        """Decode the next value, and convert it with `row_of`. A failure gives an error row."""
+        line = self.text.line
+        text = self.text.value()
         try:
-            decoded(text, self.items.options)
+            decoded(text, self.items.options)  # only to check its size and encoding
             return row_of(self.items, line, parse_exact(text))
         except ValueError as error:
             return error_row(line, error)
@@ -79,14 +104,14 @@ class Walk:
             return FileRow(line, error=NESTED_TOO_DEEPLY)
 
     def each(self, row: Callable[[], FileRow], table: str = "") -> FileRows:
-        """A row for each element of the next array."""
+        """Yield the result of `row` at each element of the next array. `table` is the default for the rows."""
         for _ in self.text.elements():
             found = row()
             found.table = found.table or table
             yield found
 
     def only(self, *names: str) -> Iterator[str]:
-        """Stop at these members of the next object, and skip the others."""
+        """Yield at these members of the next object, whose values the caller must consume. Skip the others."""
         for name in map(folded, self.text.members()):
             if name in names:
                 yield name
@@ -94,12 +119,15 @@ class Walk:
                 self.text.skip()
 
     def define(self, table: Callable[[], Any]) -> FileRows:
-        """Keep the definition that the function returns, or give a row with its ValueError."""
-        line, known = self.text.line, self.items.findings.definitions
+        """Add the table definition that `table` returns to the findings. Yield an error row if it is not valid."""
+        line = self.text.line
+        known = self.items.findings.definitions
         try:
-            if type(definition := table()) is not dict or len(known) >= TABLES_MAX:
+            definition = table()
+            if type(definition) is not dict or len(known) >= TABLES_MAX:
                 raise ValueError(f"it is no object, or one of more than {TABLES_MAX}")
-            if not isinstance(name := definition.get("TableName") or "", str):
+            name = definition.get("TableName") or ""
+            if not isinstance(name, str):
                 raise ValueError("its TableName is no string")
             if known.setdefault(name, definition) != definition:
                 raise ValueError(f"the file defines {name!r} twice")
@@ -109,14 +137,19 @@ class Walk:
             yield error_row(line, error, text="The definition of a table is not valid: {}")
 
     def small(self) -> Any:
-        """The next value. Raises ValueError."""
+        """Decode the next value in one piece. Raises ValueError."""
         return decoded(self.text.value(), self.items.options)
 
     def _small_record(self, top: bool) -> FileRow | None:
+        """Read the next object if it is a short record, which needs no outline. Else return None without moving."""
+        if top and self.items.options.dialect == LISTS:
+            return None
         try:
-            if (top and self.items.options.dialect == LISTS) or not (length := self.text.measure(HEAD_LENGTH)):
+            length = self.text.measure(HEAD_LENGTH)
+            if not length:
                 return None
-            value = decoded(text := self.text.ahead(length), self.items.options)
+            text = self.text.ahead(length)
+            value = decoded(text, self.items.options)
         except ValueError:
             return None
         if not self.items.is_record(value) or (top and "Items" in value):
@@ -127,10 +160,14 @@ class Walk:
 
 
 def _response(walk: Walk, outline: Outline) -> FileRows:
-    text, findings, cursor = walk.text, walk.items.findings, ""
+    """Yield the items in a saved response, and record whether more pages follow it."""
+    text = walk.text
+    findings = walk.items.findings
+    cursor = ""
     table = table_in(string_at(outline.get("tablename", "")))
     for given in text.members():
-        name, line = folded(given), text.line
+        name = folded(given)
+        line = text.line
         if name in ("items", "seeds"):
             yield from walk.each(walk.item, table)
         elif _EMPTY.match(text.ahead(200)):
@@ -140,9 +177,11 @@ def _response(walk: Walk, outline: Outline) -> FileRows:
             row.table = table
             yield row
         elif name == "responses" and text.peek() == "[":
-            yield from (row for _ in text.elements() for row in _response(walk, _folded(text.outline())))
+            for _ in text.elements():
+                yield from _response(walk, _folded(text.outline()))
         elif name == "responses":
-            yield from (row for each in text.members() for row in walk.each(walk.item, table_in(each)))
+            for each in text.members():
+                yield from walk.each(walk.item, table_in(each))
         elif name in ("table", "tabledescription") and text.peek() == "{":
             yield from walk.define(walk.small)
         else:
@@ -161,6 +200,7 @@ def _response(walk: Walk, outline: Outline) -> FileRows:
 
 
 def _batch(walk: Walk, _: Outline) -> FileRows:
+    """Yield the writes in an object that has a list of them for each table, as in BatchWriteItem."""
     for table in walk.text.members():
         yield from walk.each(partial(walk.record, action_row), table_in(table))
 
@@ -171,15 +211,22 @@ def _request_items(walk: Walk, outline: Outline) -> FileRows:
 
 
 def _list_in(member: str, row_of: Callable[[JsonItems, int, Any], FileRow]) -> Read:
-    return lambda walk, _: (row for _ in walk.only(member) for row in walk.each(partial(walk.record, row_of)))
+    """Return a reader that converts each element of the array `member` with `row_of`."""
+
+    def read(walk: Walk, _outline: Outline) -> FileRows:
+        for _ in walk.only(member):
+            yield from walk.each(partial(walk.record, row_of))
+
+    return read
 
 
 def _one(row_of: Callable[[JsonItems, int, Any], FileRow]) -> Read:
+    """Return a reader that converts the whole object with `row_of`."""
     return lambda walk, _: iter([walk.record(row_of)])
 
 
 def _description(walk: Walk, _: Outline) -> FileRows:
-    """What `table export` adds beside the description stays with it."""
+    """Record a table's description, with the members that `trizone table export` writes beside it."""
 
     def table() -> Any:
         content = walk.small()
@@ -194,10 +241,12 @@ def _tables_and_writes(walk: Walk, outline: Outline) -> FileRows:
         if name == "items":
             yield from _batch(walk, outline)
         else:
-            yield from (row for _ in walk.text.elements() for row in walk.define(walk.small))
+            for _ in walk.text.elements():
+                yield from walk.define(walk.small)
 
 
 def _model(walk: Walk, _: Outline) -> FileRows:
+    """Yield the items of a NoSQL Workbench model."""
     walk.items.is_model = True
     for _member in walk.only("datamodel"):
         for _table in walk.text.elements():
@@ -205,8 +254,12 @@ def _model(walk: Walk, _: Outline) -> FileRows:
 
 
 def _model_table(walk: Walk) -> FileRows:
-    text, line, texts = walk.text, walk.text.line, {}
-    if not (name := string_at(text.outline().get("TableName", ""))):
+    """Yield the items of one table of a model, and record its definition."""
+    text = walk.text
+    line = text.line
+    texts = {}  # the JSON of the members that define the table
+    name = string_at(text.outline().get("TableName", ""))
+    if not name:
         yield FileRow(line, error="A table of the model has no TableName; in a large model it must precede the data")
         text.skip()
         return
@@ -214,7 +267,8 @@ def _model_table(walk: Walk) -> FileRows:
         if member == "TableData":
             yield from walk.each(walk.item, name)
         elif member == "TableFacets":
-            yield from (row for _ in text.elements() for row in _facet(walk, name))
+            for _ in text.elements():
+                yield from _facet(walk, name)
         else:
             texts[member] = text.value()
 
@@ -237,7 +291,9 @@ def _facet(walk: Walk, table: str) -> FileRows:
 
 
 def _lists(walk: Walk, _: Outline) -> FileRows:
-    line, has_lists = walk.text.line, False
+    """Yield the items of an object that has a list for each table."""
+    line = walk.text.line
+    has_lists = False
     for name in walk.text.members():
         if walk.text.peek() == "[":
             has_lists = True
@@ -250,6 +306,8 @@ def _lists(walk: Walk, _: Outline) -> FileRows:
 
 
 def _refusal(cause: str) -> Read:
+    """Return a reader that skips the object with this error."""
+
     def read(walk: Walk, _: Outline) -> FileRows:
         yield FileRow(walk.text.line, error=cause)
         walk.text.skip()
@@ -258,16 +316,18 @@ def _refusal(cause: str) -> Read:
 
 
 class Wrapper(NamedTuple):
-    """An object with one of the `members`, whose value begins with one of the `starts`, and only `others` beside it."""
+    """A kind of object that wraps items: how to recognise it, and how to read it."""
 
     members: Set[str]
+    """The object must have one of these members."""
     starts: str
+    """That member's value must begin with one of these characters."""
     others: Set[str] | None
-    """None allows any."""
+    """The other members that the object may have. None allows any."""
     read: Read
 
     def fits(self, outline: Outline) -> bool:
-        """The names are folded."""
+        """Return whether an object with this folded outline is of this kind."""
         found = any(outline[name].startswith(tuple(self.starts)) for name in self.members & outline.keys())
         return found and (self.others is None or outline.keys() <= self.members | self.others)
 
@@ -290,8 +350,18 @@ WRAPPERS: Final = (
     Wrapper(
         {"resources"},
         "{",
-        {"awstemplateformatversion", "transform", "description", "metadata", "parameters", "rules", "mappings"}
-        | {"conditions", "globals", "outputs"},
+        {
+            "awstemplateformatversion",
+            "transform",
+            "description",
+            "metadata",
+            "parameters",
+            "rules",
+            "mappings",
+            "conditions",
+            "globals",
+            "outputs",
+        },
         _refusal("This is a CloudFormation template, which has no items; create its tables with your own tool"),
     ),
     Wrapper(
@@ -313,7 +383,7 @@ _NOT_AN_ITEM: Final = _refusal(
 
 
 def recognise(outline: Outline, items: JsonItems, *, top: bool = False) -> Read | None:
-    """How to read an object that is no item. `top` says that it is in no array."""
+    """Return the reader for an object, or None to read it as an item. `top` says that it is in no array."""
     if top and outline.keys() <= _SCAN and outline.get("Items", "").startswith("["):
         return _response
     if top and items.options.dialect == LISTS:

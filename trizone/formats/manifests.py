@@ -45,7 +45,7 @@ class Export(msgspec.Struct, frozen=True, kw_only=True):
     """A full export's manifest has an `exportType` only if the request had one."""
 
     def key(self, name: str) -> str:
-        """The key of a file in the export's own folder."""
+        """Return the key of a file in the export's own folder."""
         return under(self.prefix, f"AWSDynamoDB/{self.arn.rpartition('/')[2]}/{name}")
 
     @property
@@ -55,22 +55,22 @@ class Export(msgspec.Struct, frozen=True, kw_only=True):
         return folder + _letters(hashlib.sha256(self.arn.encode()).digest())
 
     def data_key(self, random: bytes) -> str:
-        """The key of a new data file, from eight random bytes."""
+        """Return the key of a new data file, from eight random bytes."""
         return f"{self.data_prefix}{_letters(random)}.{'ion' if self.format == 'ION' else 'json'}.gz"
 
 
 def under(prefix: str | None, key: str) -> str:
-    """The key in the folder `prefix`, with or without slashes around that."""
+    """Return `key` inside the folder `prefix`. Slashes around the prefix are ignored."""
     return f"{(prefix or '').strip('/')}/{key}".removeprefix("/")
 
 
 def transfer_id(now: float, random: bytes) -> str:
-    """The last part of the ARN of an export or import, from four random bytes."""
+    """Return the last part of the ARN of an export or import, from four random bytes."""
     return f"{round(now * 1000):014d}-{random.hex()}"
 
 
 def manifests(export: Export, files: Sequence[DataFile], size: int, ended: float) -> dict[str, bytes]:
-    """The manifests and their checksums by key. The summary is last: readers take it as the sign of completion."""
+    """Return the manifests and their checksums by key. The summary is last, because it signals completion."""
     listed = msgspec.json.Encoder().encode_lines(files)
     summary = msgspec.json.encode(_summary(export, sum(file.item_count for file in files), size, ended))
     return {
@@ -82,12 +82,14 @@ def manifests(export: Export, files: Sequence[DataFile], size: int, ended: float
 
 
 def data_files(manifest: bytes) -> list[DataFile]:
-    """The entries of manifest-files.json. Raises msgspec.DecodeError."""
+    """Parse manifest-files.json. Raises msgspec.DecodeError."""
     return msgspec.json.Decoder(DataFile).decode_lines(manifest)
 
 
 def _summary(export: Export, items: int, size: int, ended: float) -> dict[str, Any]:
-    times, kind = {"exportTime": iso_time(export.time)}, {"exportType": "FULL_EXPORT"} if export.names_type else {}
+    """Return the content of manifest-summary.json."""
+    times = {"exportTime": iso_time(export.time)}
+    kind = {"exportType": "FULL_EXPORT"} if export.names_type else {}
     if export.since is not None:
         times = {"exportFromTime": iso_time(export.since), "exportToTime": iso_time(export.time)}
         kind = {"outputView": export.view, "exportType": "INCREMENTAL_EXPORT"}
@@ -112,7 +114,7 @@ def _summary(export: Export, items: int, size: int, ended: float) -> dict[str, A
 
 
 def iso_time(seconds: float) -> str:
-    """A time as DynamoDB writes it, in UTC with milliseconds."""
+    """Format a time as DynamoDB does, in UTC with milliseconds."""
     time = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=round(seconds * 1000))
     return time.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 

@@ -20,7 +20,7 @@ class ExactNumber(str):
 
 
 def plain_text(value: AttributeValue, indent: str | None = None) -> str:
-    """On one line, or with `indent` ("" at the top) on a line for each member."""
+    """Format a value as plain JSON: on one line, or with `indent` ("" at the top) on a line for each member."""
     ((kind, content),) = value.items()
     inner = None if indent is None else indent + "  "
     match kind:
@@ -36,12 +36,14 @@ def plain_text(value: AttributeValue, indent: str | None = None) -> str:
             members = [f"{_quoted(name)}: {plain_text(each, inner)}" for name, each in content.items()]
             text = _enclosed("{}", members, indent)
             return f'{{"$M": {text}}}' if _is_tagged(content) else text
-    return f'{{"${kind}": {_enclosed("[]", content, None) if kind == "NS" else _quoted(content)}}}'
+    text = _enclosed("[]", content, None) if kind == "NS" else _quoted(content)
+    return f'{{"${kind}": {text}}}'
 
 
 def brief_text(value: AttributeValue, length: int) -> str:
     """Return the first `length` characters of `plain_text` and an ellipsis, without visiting the rest of the value."""
-    room = iter(range(length))  # each element takes at least one character
+    # Each element takes at least one character. All levels zip with this iterator, so they keep `length` in total.
+    room = iter(range(length))
 
     def pruned(whole: AttributeValue) -> AttributeValue:
         ((kind, content),) = whole.items()
@@ -58,7 +60,7 @@ def brief_text(value: AttributeValue, length: int) -> str:
 
 
 def parse_plain(text: str) -> AttributeValue:
-    """The value, not validated yet. Raises ValueError."""
+    """Parse plain JSON into an attribute value, without validating it. Raises ValueError."""
     try:
         return typed_value(parse_exact(text), tags=True)
     except RecursionError:
@@ -66,7 +68,7 @@ def parse_plain(text: str) -> AttributeValue:
 
 
 def parse_exact(text: str) -> Any:
-    """JSON whose numbers stay strings. Raises ValueError, also if an object repeats a name."""
+    """Decode JSON, with its numbers as `ExactNumber`s. Raises ValueError, also if an object repeats a name."""
     try:
         value = json.loads(
             text,
@@ -75,7 +77,7 @@ def parse_exact(text: str) -> Any:
             parse_constant=ExactNumber,
             object_pairs_hook=_distinct,
         )
-        _quoted(value).encode()
+        _quoted(value).encode()  # fails on a lone surrogate
         return value
     except UnicodeEncodeError:
         raise ValueError("The text has a \\u escape that is only half of a character") from None
@@ -86,13 +88,15 @@ def parse_exact(text: str) -> Any:
 
 
 def _distinct(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    if len(members := dict(pairs)) < len(pairs):
-        raise ValueError(f"The name {Counter(name for name, _ in pairs).most_common(1)[0][0]!r} appears twice")
+    members = dict(pairs)
+    if len(members) < len(pairs):
+        repeated, _ = Counter(name for name, _ in pairs).most_common(1)[0]
+        raise ValueError(f"The name {repeated!r} appears twice")
     return members
 
 
 def typed_value(value: Any, *, tags: bool) -> AttributeValue:
-    """Decoded JSON as an attribute value. Without `tags`, every object is a map."""
+    """Convert a result of `parse_exact` to an attribute value. Without `tags`, every object is a map."""
     match value:
         case ExactNumber():
             return {"N": str(value)}

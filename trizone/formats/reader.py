@@ -18,14 +18,18 @@ def read_rows(file: IO[bytes], options: ReadOptions, findings: Findings | None =
 
     As on DynamoDB, a malformed row is the last of its file, unless the options are lenient.
     """
-    line, content = 0, Decompressor(file, options.compression)
+    line = 0
+    content = Decompressor(file, options.compression)
     try:
         for row in _rows(file, content, options, findings or Findings()):
             content.frames = 0
             yield row
-            line = line + (options.format != "ION") if row is None else row.line
-            if row is not None and row.malformed and not options.lenient:
-                return
+            if row is not None:
+                line = row.line
+                if row.malformed and not options.lenient:
+                    return
+            elif options.format != "ION":  # an empty line; Ion numbers its values instead
+                line += 1
     except (FileError, csv.Error) as error:
         yield error_row(line + 1, error, malformed=True, text="{}; the rest of the file is skipped")
 
@@ -40,6 +44,7 @@ def missing_library(file_format: str | None) -> str | None:
 
 
 def _rows(file: IO[bytes], decompressor: Decompressor, options: ReadOptions, findings: Findings) -> Rows:
+    """Return the rows from the format's own reader. Raises FileError."""
     if advice := missing_library(options.format):
         raise FileError(advice)
     if options.format == "XLSX":

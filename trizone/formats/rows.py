@@ -1,4 +1,7 @@
-"""What the readers of all formats produce."""
+"""The options, results and limits that the readers of all import formats share.
+
+A record is one entry of a file, such as a line of JSON. A reader turns it into a row, which has an item or an error.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +44,7 @@ class ReadOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     Without `lenient` the rules are ImportTable's. With it, reading continues after a malformed row, the delimiter and
     the header of CSV are detected, and JSON may be plain, in an array, or what another tool wrote. The fields below it
-    are the command's options: `dialect` is a value of --format that selects another reading of CSV or JSON.
+    are the options of `trizone table import`: `dialect` is a value of --format that selects a variant of CSV or JSON.
     """
 
     format: Format
@@ -63,7 +66,7 @@ class ReadOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def values_max(self) -> int:
-        """Of one record. That of an incremental export may have two items."""
+        """The most values that one record may have. A record of an incremental export may have two items."""
         return VALUES_MAX * (2 if self.lenient else 1)
 
 
@@ -82,13 +85,13 @@ class FileRow(msgspec.Struct):
     replaces: bool = False
     """It is a change, so the file may have an earlier row with its key."""
     time: str = ""
-    """Of a stream record, in a form that sorts as text."""
+    """The time of a stream record, in a form that sorts as text."""
     table: str = ""
     """The table that the file names for this row."""
     request: tuple[str, dict[str, Any]] | None = None
     """An operation and its input without the table, for a write that no batch can make. `item` is its item or key."""
     facet: str = ""
-    """In a NoSQL Workbench model."""
+    """The name of the item's facet in a NoSQL Workbench model."""
 
 
 class Findings(msgspec.Struct):
@@ -109,7 +112,7 @@ class Findings(msgspec.Struct):
 
 
 Rows: TypeAlias = Iterator[FileRow | None]
-"""None stands for an empty row, so that each step takes a bounded time."""
+"""A file's rows. None stands for an empty row, so that each step takes a bounded time."""
 
 
 def error_row(line: int, error: Exception, *, malformed: bool = False, text: str = "{}") -> FileRow:

@@ -1,5 +1,6 @@
-"""Attribute values as programs save the objects of an SDK. Pure.
+"""Converts attribute values that programs saved from an SDK's objects to standard DynamoDB JSON. Pure.
 
+A typed value has a tag that names its type, such as the S in {"S": "a"}. A plain value is ordinary JSON.
 Java, Ruby and Data Pipeline spell the tags in other cases, Go and .NET fill the unused ones with null or with empty
 values, and JavaScript and Python write bytes in their own ways. DuckDB writes null for what an item lacks.
 """
@@ -18,20 +19,23 @@ from trizone.formats.plain_json import ExactNumber, typed_value
 
 TAGS: Final = {
     **{tag.lower(): tag for tag in ("S", "N", "B", "SS", "NS", "BS", "L", "M", "BOOL", "NULL")},
-    **dict.fromkeys(("nul", "nullvalue"), "NULL"),
+    "nul": "NULL",
+    "nullvalue": "NULL",
 }
+"""The standard tag for each spelling, in lower case."""
 _PYTHON_BYTES: Final = re.compile("|".join(rf"""b{quote}(?:[^{quote}\\]|\\[\\'xtrn])*{quote}""" for quote in "'\""))
 _IS_SET: Final = re.compile(r"is\w+set")
 _MISPLACED_TYPE: Final = "A typed value is inside one that lacks its type; put each map in one M, each list in one L"
 _SET_TAGS: Final = {"String": "$SS", "Number": "$NS", "Binary": "$BS"}
 
+# The warnings about repairs. Each follows an attribute's name.
 PLAIN: Final = "has values without a type inside an L or M, which are read as plain JSON"
 LEFT_OUT: Final = "has null in place of a typed value, as DuckDB writes for what an item lacks; such nulls are left out"
 WRAPPED_TWICE: Final = 'has a map that is wrapped twice, as {"M": {"M": …}}, which is read as one map'
 
 
 def standard_value(value: Any, repairs: set[str]) -> Any:
-    """DynamoDB JSON, not validated yet. What has no known form stays as it is. Raises ValueError.
+    """Convert a typed value to DynamoDB JSON, without validating it. An unknown form is kept. Raises ValueError.
 
     NoSQL Workbench allows plain values in a typed list or map. They are converted, and `repairs` gets `PLAIN`.
     Some of its models wrap a map twice, for which it gets `WRAPPED_TWICE`.
@@ -45,7 +49,7 @@ def standard_value(value: Any, repairs: set[str]) -> Any:
         raise ValueError(f"The object with {str(list(value))[:100]} is no typed value, unlike the key; {advice}")
     members = {name.lower(): content for name, content in value.items()}
     filled = {TAGS[name]: content for name, content in members.items() if name in TAGS and content is not None}
-    if len(filled) > 1:
+    if len(filled) > 1:  # drop the empty tags, unless a member such as "type" or "IsLSet" selects them
         chosen = str(members.get("type")).lower()
         filled = {
             tag: content
@@ -61,15 +65,22 @@ def standard_value(value: Any, repairs: set[str]) -> Any:
 
 
 def _is_union(value: dict[str, Any]) -> bool:
-    """Whether it has tags, and besides only what says which of them counts. {"n": 1} is plain JSON."""
+    """Return whether an object is an SDK's typed value: it has only tags, and members that select one of them.
+
+    An object with a JSON number needs standard tags, so {"n": 1} is plain JSON.
+    """
     members = {name.lower(): content for name, content in value.items()}
-    others = members.keys() - TAGS.keys() - ({"type"} if str(members.get("type") or "s").lower() in TAGS else set())
+    others = members.keys() - TAGS.keys()
+    if str(members.get("type") or "s").lower() in TAGS:  # "type" is empty, or names a tag
+        others -= {"type"}
     has_tags = len(members) == len(value) and members.keys() & TAGS.keys() and all(map(_IS_SET.fullmatch, others))
-    return bool(has_tags) and (value.keys() <= set(TAGS.values()) or ExactNumber not in map(type, value.values()))
+    if not has_tags:
+        return False
+    return value.keys() <= set(TAGS.values()) or ExactNumber not in map(type, value.values())
 
 
 def mixed_values(values: Iterable[Any]) -> Iterator[dict[str, Any]]:
-    """Those of the valid values, at any depth, that have members which DynamoDB ignores."""
+    """Yield those of the valid values, at any depth, that have members which DynamoDB ignores."""
     for value in values:
         if len(value) > 1 and not _is_union(value):
             yield value
@@ -78,6 +89,7 @@ def mixed_values(values: Iterable[Any]) -> Iterator[dict[str, Any]]:
 
 
 def _member(value: Any, repairs: set[str]) -> Any:
+    """Convert a member of a typed list or map. It may be typed or plain."""
     if type(value) is dict and _is_union(value):
         return standard_value(value, repairs)
     if _has_typed_value(value):
@@ -87,6 +99,7 @@ def _member(value: Any, repairs: set[str]) -> Any:
 
 
 def _is_typed_value(value: dict[str, Any]) -> bool:
+    """Return whether an object is a valid value in standard DynamoDB JSON."""
     if len(value) != 1 or ExactNumber in map(type, value.values()):
         return False
     try:
@@ -122,6 +135,7 @@ def without_nested_nulls(value: Any) -> Any:
 
 
 def _map(members: dict[str, Any], repairs: set[str]) -> dict[str, Any]:
+    """Convert the content of an M, and unwrap a second M directly inside it."""
     inner = members.get("M") if len(members) == 1 else None
     if type(inner) is dict and not _is_union(inner) and (not inner or _has_typed_value(inner)):
         repairs.add(WRAPPED_TWICE)
@@ -132,6 +146,7 @@ def _map(members: dict[str, Any], repairs: set[str]) -> dict[str, Any]:
 
 
 def _content(tag: str, content: Any, repairs: set[str]) -> AttributeValue:
+    """Return a value with this tag, and the content in its standard form."""
     match tag, content:
         case "N", ExactNumber():
             content = str(content)
@@ -149,6 +164,7 @@ def _content(tag: str, content: Any, repairs: set[str]) -> AttributeValue:
 
 
 def _base64(content: Any) -> Any:
+    """Convert an SDK's form of bytes to base64. An unknown form is kept."""
     try:
         match content:
             case {"type": "Buffer", "data": list(numbers)} | list(numbers):  # Java's bytes have a sign
@@ -167,7 +183,7 @@ def _base64(content: Any) -> Any:
 
 
 def tagged_objects(value: Any) -> Any:
-    """Plain JSON in which the Buffers and sets of JavaScript's document client have the tags of `plain_json`."""
+    """Replace the Buffers and sets of JavaScript's document client with the tagged objects of `plain_json`."""
     match value:
         case {"type": "Buffer", "data": list()} if len(value) == 2:
             return {"$B": _base64(value)}

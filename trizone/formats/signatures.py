@@ -1,17 +1,19 @@
-"""Tells by its first bytes what a file is, if its name does not tell or its first row cannot be read. Pure."""
+"""Identifies an import file by its first bytes, if its name shows no format or its first row cannot be read. Pure."""
 
 from __future__ import annotations
 
+import codecs
 import re
 from typing import Final, NamedTuple
 
 from trizone.formats.rows import Format
 
 START_BYTES: Final = 4_096
+_UTF16_BOMS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 class FileSignature(NamedTuple):
-    """A file that begins with `pattern` has the `format`, or cannot be imported for the `cause`."""
+    """A pattern for the start of a file, with either the file's `format` or the `cause` that prevents its import."""
 
     pattern: bytes
     format: Format | None = None
@@ -60,12 +62,12 @@ SIGNATURES: Final = (
 def is_text(start: bytes) -> bool:
     """Return whether a file begins with lines of text or with items, although its name may promise a packed one."""
     has_lines = re.search(rb"[\r\n]", start) and not re.search(rb"[\0-\x08]", start)
-    return bool(has_lines or start.startswith((b"\xff\xfe", b"\xfe\xff")) or signature_of(start).format)
+    return bool(has_lines or start.startswith(_UTF16_BOMS) or signature_of(start).format)
 
 
 def signature_of(start: bytes) -> FileSignature:
-    """One without a format and a cause if the content is unknown."""
-    if start.startswith((b"\xff\xfe", b"\xfe\xff")):
+    """Return the first signature that matches these bytes, or else one with neither a format nor a cause."""
+    if start.startswith(_UTF16_BOMS):
         start = start.decode("utf-16", "ignore").encode()
-    start = start.removeprefix(b"\xef\xbb\xbf")
+    start = start.removeprefix(codecs.BOM_UTF8)
     return next((each for each in SIGNATURES if re.match(each.pattern, start, re.DOTALL)), FileSignature(b""))

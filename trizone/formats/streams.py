@@ -14,23 +14,26 @@ from isal import igzip, isal_zlib
 from trizone.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, Compression, FileError
 
 FRAMES_MAX = 20_000
-"""Of zstd, in one record. Each takes microseconds, even if it is empty."""
+"""The most zstd frames that one record may span. Each takes microseconds, even if it is empty."""
 UNBROKEN_BYTES_MAX = 256 << 20
-"""Of compressed content without a line break or a closing brace. Checking it to its end could take hours."""
+"""The longest run of decompressed bytes without a line break or a closing brace. Checking more could take hours."""
 COMPRESSED_SUFFIXES = (".gz", ".zst", ".zstd")
 _CHECK_STEP_BYTES = 1 << 18
 _MAGIC: dict[bytes, Compression] = {b"\x1f\x8b": "GZIP", b"\x28\xb5\x2f\xfd": "ZSTD"}
 
 
 def compression_of(start: bytes) -> Compression:
-    """The compression of a file that begins with these four bytes."""
+    """Return the compression of a file that begins with these four bytes."""
     if start[1:4] == b"\x2a\x4d\x18" and start[0] >> 4 == 5:  # a skippable frame, as pzstd writes first
         return "ZSTD"
     return next((name for magic, name in _MAGIC.items() if start.startswith(magic)), "NONE")
 
 
 class Decompressor(io.RawIOBase):
-    """A file's content. Reading raises FileError if it is damaged or truncated. Reset `frames` after each record."""
+    """A stream of a file's decompressed content. Reading raises FileError if the file is damaged or truncated.
+
+    `frames` counts zstd frames against `FRAMES_MAX`. The caller resets it after each record.
+    """
 
     def __init__(self, file: IO[bytes], compression: Compression) -> None:
         self.frames = 0
@@ -46,17 +49,21 @@ class Decompressor(io.RawIOBase):
                 from compression import zstd
             else:
                 from backports import zstd
-            self._new_frame, self._frame = zstd.ZstdDecompressor, zstd.ZstdDecompressor()
+            self._new_frame = zstd.ZstdDecompressor
+            self._frame = zstd.ZstdDecompressor()
             self._read = self._read_zstd
             self._errors = (EOFError, zstd.ZstdError)
 
     def _read_zstd(self, length: int, /) -> bytes:
+        """Return up to `length` bytes, or none at the end of the file. Each frame needs a new decompressor."""
         data = b""
         while not data:
             if self._frame.eof:
-                if not (packed := self._frame.unused_data or self._file.read(io.DEFAULT_BUFFER_SIZE)):
+                packed = self._frame.unused_data or self._file.read(io.DEFAULT_BUFFER_SIZE)
+                if not packed:
                     break
-                self._frame, self.frames = self._new_frame(), self.frames + 1
+                self._frame = self._new_frame()
+                self.frames += 1
                 if self.frames > FRAMES_MAX:
                     raise FileError("The record has too many ZSTD frames")
             elif not self._frame.needs_input:
@@ -67,7 +74,7 @@ class Decompressor(io.RawIOBase):
         return data
 
     def readable(self) -> bool:
-        """Always."""
+        """Return True, as `io.BufferedReader` requires."""
         return True
 
     def readinto(self, buffer: Any) -> int:
@@ -86,9 +93,12 @@ def checking_steps(file: IO[bytes], compression: Compression) -> Iterator[None]:
     A checksum comes after the rows that it covers, and a flipped bit may look like a cut. So no row of a compressed
     file can be trusted before this has ended.
     """
-    content, buffer, unbroken = Decompressor(file, compression), bytearray(_CHECK_STEP_BYTES), 0
+    content = Decompressor(file, compression)
+    buffer = bytearray(_CHECK_STEP_BYTES)
+    unbroken = 0
     while length := content.readinto(buffer):
-        unbroken = 0 if any(buffer.find(end, 0, length) >= 0 for end in b"\n\r}") else unbroken + length
+        has_break = any(buffer.find(end, 0, length) >= 0 for end in b"\n\r}")
+        unbroken = 0 if has_break else unbroken + length
         if unbroken > UNBROKEN_BYTES_MAX:
             raise FileError(f"A record is larger than {UNBROKEN_BYTES_MAX >> 20} MB")
         content.frames = 0
@@ -98,7 +108,7 @@ def checking_steps(file: IO[bytes], compression: Compression) -> Iterator[None]:
 
 
 def text_of(content: io.BufferedReader, encoding: str = "") -> io.TextIOWrapper:
-    """The decoded content. Raises FileError, and reading it may raise UnicodeError.
+    """Return the content as a text stream. Raises FileError, and reading it may raise UnicodeError.
 
     A byte order mark overrides `encoding`. Invalid bytes become surrogates, so that they spoil only their own row.
     """
@@ -113,7 +123,7 @@ def text_of(content: io.BufferedReader, encoding: str = "") -> io.TextIOWrapper:
 
 
 def text_lines(content: io.BufferedReader, encoding: str = "", cut_at: int = 0) -> Iterator[str]:
-    """The lines of `text_of` with their endings, which may be LF, CRLF or CR. Raises FileError.
+    """Yield the lines of `text_of` with their endings, which may be LF, CRLF or CR. Raises FileError.
 
     A line longer than `cut_at` comes in pieces. Without that, one of more than `RECORD_BYTES_MAX` is an error.
     """
@@ -128,7 +138,10 @@ def text_lines(content: io.BufferedReader, encoding: str = "", cut_at: int = 0) 
 
 
 def peek_lines(lines: Iterator[str], count: int) -> tuple[list[str], Iterator[str]]:
-    """The first lines (fewer if they are long), and all lines. A FileError is raised after the lines before it."""
+    """Return the first `count` lines (fewer if they are long), and an iterator over all lines, including those.
+
+    A FileError in the first lines is postponed: the iterator raises it after the lines that precede it.
+    """
     start: list[str] = []
 
     def replay(error: FileError) -> Iterator[str]:
@@ -139,7 +152,8 @@ def peek_lines(lines: Iterator[str], count: int) -> tuple[list[str], Iterator[st
         length = 0
         for line in islice(lines, count):
             start.append(line)
-            if (length := length + len(line)) > RECORD_BYTES_MAX:
+            length += len(line)
+            if length > RECORD_BYTES_MAX:
                 break
     except FileError as error:
         return start, replay(error)
@@ -147,5 +161,5 @@ def peek_lines(lines: Iterator[str], count: int) -> tuple[list[str], Iterator[st
 
 
 def is_decoded(text: str) -> bool:
-    """Whether text from `text_lines` had no invalid bytes."""
+    """Return whether text from `text_lines` had no invalid bytes."""
     return text.isascii() or text.encode(errors="replace").decode() == text

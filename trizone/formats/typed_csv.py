@@ -1,4 +1,4 @@
-"""CSV that keeps every value, and in which a spreadsheet finds no formula, date or long number.
+"""Writes and parses lossless CSV, whose cells a spreadsheet cannot mistake for formulas, dates or long numbers.
 
 A column is an attribute with one type, such as "price (N)". An apostrophe in front marks a cell as text. A spreadsheet
 that splits at semicolons or tabs ignores our quotes, so a formula after such a character gets an apostrophe too.
@@ -20,44 +20,46 @@ _HEADING: Final = re.compile(r"(.+) \((S|N|B|BOOL|NULL|L|M|SS|NS|BS)\)", re.DOTA
 _LEFT_ALONE: Final = re.compile(
     r"(?!(?i:true|false)\s*$)[^\W\d_](?:[^\d(]*|[^(#@_]*[#@_][^(]*)|[\[{].*|0|[1-9][0-9]{0,10}"
 )
-"""Words, identifiers, JSON and short whole numbers. Letters with digits may be a date, such as MAR1."""
+"""Cells that need no apostrophe: words, identifiers, JSON and short integers. MAR1 needs one, as it may be a date."""
 _INNER_FORMULA: Final = re.compile(r"""(?<=[;\t\r\n])(?=[ "]*[=+\-@]|')""")
 _APOSTROPHE: Final = re.compile(r"(?:^|(?<=[;\t\r\n]))'")
 _SCALARS: Final = ("S", "N", "B")
 
 
 def columns_of(item: Item) -> list[Column]:
-    """The columns that the item fills."""
+    """Return the columns that the item fills."""
     return [(name, kind) for name, value in item.items() for kind in value]
 
 
 def header_line(columns: Sequence[Column]) -> str:
-    """The first line, with the byte order mark by which Excel recognises UTF-8."""
+    """Return the first line, with the byte order mark by which Excel recognises UTF-8."""
     return "\ufeff" + _line(_escaped(f"{name} ({kind})", safe=name[0].isalpha()) for name, kind in columns)
 
 
 def item_line(columns: Sequence[Column], item: Item) -> str:
-    """An item's row. An empty cell is a missing attribute."""
+    """Return an item's row. An empty cell is a missing attribute."""
     return _line(_cell(kind, item[name]) if kind in item.get(name, ()) else "" for name, kind in columns)
 
 
 def parse_heading(cell: str) -> Column | None:
-    """None unless the cell names a type."""
+    """Parse a heading such as "price (N)". Return None if it names no type."""
     match = _HEADING.fullmatch(unescaped(cell))
     return (match[1], match[2]) if match else None
 
 
 def parse_cell(kind: str, cell: str) -> AttributeValue:
-    """The value, not validated yet. Raises ValueError."""
+    """Convert a cell to a value of the type `kind`, without validating it. Raises ValueError."""
     text = unescaped(cell)
-    value = {kind: text} if kind in _SCALARS else parse_plain(text.lower() if kind == "BOOL" else text)
+    if kind in _SCALARS:
+        return {kind: text}
+    value = parse_plain(text.lower() if kind == "BOOL" else text)
     if kind not in value:
         raise ValueError(f"The value is not of type {kind}")
     return value
 
 
 def unescaped(cell: str) -> str:
-    """The cell without the apostrophes that mark it as text."""
+    """Return the cell without the apostrophes that mark it as text."""
     return _APOSTROPHE.sub("", cell)
 
 
@@ -67,8 +69,10 @@ def _cell(kind: str, value: AttributeValue) -> str:
 
 
 def _escaped(text: str, *, safe: bool) -> str:
+    """Put an apostrophe before each formula inside the text, and at its start unless that is `safe`."""
     return ("" if safe else "'") + _INNER_FORMULA.sub("'", text)
 
 
 def _line(cells: Iterable[str]) -> str:
-    return ",".join(cell and '"' + cell.replace('"', '""') + '"' for cell in cells) + "\r\n"
+    quoted = ('"' + cell.replace('"', '""') + '"' if cell else "" for cell in cells)
+    return ",".join(quoted) + "\r\n"

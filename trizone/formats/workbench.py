@@ -11,7 +11,10 @@ _DEFAULT_UNITS: Final = {"ReadCapacityUnits": 5, "WriteCapacityUnits": 5}
 
 
 def table_request(table: dict[str, Any]) -> dict[str, Any]:
-    """Not validated yet. Models before version 3 have no billing mode, and get on-demand tables. Raises ValueError."""
+    """Return the input of CreateTable for a model's table, without validating it. Raises ValueError.
+
+    Models before version 3 have no billing mode, and get on-demand tables.
+    """
     try:
         return _request(table)
     except KeyError as error:
@@ -21,7 +24,7 @@ def table_request(table: dict[str, Any]) -> dict[str, Any]:
 
 
 def has_auto_scaling(table: dict[str, Any]) -> bool:
-    """Whether a valid table has settings that CreateTable does not take."""
+    """Return whether a valid table has auto scaling settings, which CreateTable does not take."""
     settings = table.get("ProvisionedCapacitySettings") or {}
     return table.get("BillingMode") == "PROVISIONED" and any(name.startswith("AutoScaling") for name in settings)
 
@@ -45,11 +48,12 @@ def _request(table: dict[str, Any]) -> dict[str, Any]:
 
 
 def _key_schema(owner: dict[str, Any], types: dict[str, str]) -> list[dict[str, str]]:
-    """Adds the attributes to `types`. An index's key may have several."""
+    """Return the KeySchema of a table or index, and add its attributes to `types`. An index's key may have several."""
     names: dict[str, list[str]] = {"PartitionKey": [], "SortKey": []}
     for member, found in names.items():
         given = owner["KeyAttributes"].get(member) or owner["KeyAttributes"].get(f"{member}s") or []
-        for key in given if isinstance(given, list) else [given]:
+        keys = given if isinstance(given, list) else [given]
+        for key in keys:
             if name := key.get("AttributeName"):
                 if types.setdefault(name, key["AttributeType"]) != key["AttributeType"]:
                     raise ValueError(f"the key {name!r} has two types")
@@ -69,4 +73,5 @@ def _projection(index: dict[str, Any]) -> dict[str, Any]:
 
 
 def _units(owner: dict[str, Any]) -> Any:
+    """Return the ProvisionedThroughput of a table or index, or None."""
     return (owner.get("ProvisionedCapacitySettings") or owner).get("ProvisionedThroughput")

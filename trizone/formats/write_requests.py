@@ -1,6 +1,7 @@
-"""The rows for the writes in saved requests and in stream records. Pure.
+"""Converts saved write requests and stream records to the rows of an import. Pure.
 
-Each function takes a result of `exact`, and raises ValueError if it cannot do what the record means.
+The `*_row` functions take decoded JSON whose numbers are `ExactNumber`s. They raise ValueError if an import cannot
+make the write. SDKs spell members differently, so names are compared folded: in lower case, without underscores.
 """
 
 from __future__ import annotations
@@ -12,39 +13,54 @@ from trizone.formats.json_items import JsonItems
 from trizone.formats.rows import FileRow
 
 ACTIONS: Final = {
-    **dict.fromkeys(("put", "putrequest"), "PutItem"),
-    **dict.fromkeys(("delete", "deleterequest"), "DeleteItem"),
+    "put": "PutItem",
+    "putrequest": "PutItem",
+    "delete": "DeleteItem",
+    "deleterequest": "DeleteItem",
     "update": "UpdateItem",
     "conditioncheck": "",
 }
+"""The operation for each action of a batch or transaction."""
 CLAUSES: Final = {
     name.lower(): name
     for name in (
-        *("ConditionExpression", "UpdateExpression", "ExpressionAttributeNames", "ExpressionAttributeValues"),
-        *("Expected", "ConditionalOperator", "AttributeUpdates"),
+        "ConditionExpression",
+        "UpdateExpression",
+        "ExpressionAttributeNames",
+        "ExpressionAttributeValues",
+        "Expected",
+        "ConditionalOperator",
+        "AttributeUpdates",
     )
 }
-"""What a batch cannot do."""
+"""The members of a request that BatchWriteItem does not support, by their folded names."""
 MEMBERS: Final = {
-    *("tablename", "item", "key", *CLAUSES, "returnvalues", "returnconsumedcapacity"),
-    *("returnitemcollectionmetrics", "returnvaluesonconditioncheckfailure"),
+    "tablename",
+    "item",
+    "key",
+    *CLAUSES,
+    "returnvalues",
+    "returnconsumedcapacity",
+    "returnitemcollectionmetrics",
+    "returnvaluesonconditioncheckfailure",
 }
+"""All members that a write request may have."""
 
 
 def folded(name: str) -> str:
-    """A member's name, whichever way an SDK spells it."""
+    """Normalise a member's name, so that the spellings of all SDKs are equal."""
     return name.lower().replace("_", "")
 
 
 def members_of(value: object) -> dict[str, Any]:
-    """An object's members that are not null, by their folded names. Raises ValueError."""
+    """Return an object's members that are not null, by their folded names. Raises ValueError."""
     if type(value) is not dict:
         raise ValueError(f"Expected an object, not {str(value)[:100]!r}")
     return {folded(name): each for name, each in value.items() if each is not None}
 
 
 def action_row(items: JsonItems, line: int, value: object) -> FileRow:
-    """For an element of BatchWriteItem or TransactWriteItems."""
+    """Return the row for an element of BatchWriteItem or TransactWriteItems."""
     members = members_of(value)
     if len(members) != 1 or not members.keys() <= ACTIONS.keys():
         raise ValueError("Expected an object with one member: PutRequest, DeleteRequest, Put, Delete or Update")
@@ -55,15 +71,22 @@ def action_row(items: JsonItems, line: int, value: object) -> FileRow:
 
 
 def request_row(items: JsonItems, line: int, value: object, operation: str = "") -> FileRow:
-    """For the input of PutItem, UpdateItem or DeleteItem."""
-    members, items.findings.has_writes = members_of(value), True
+    """Return the row for the input of PutItem, UpdateItem or DeleteItem. Without `operation`, its members decide."""
+    members = members_of(value)
+    items.findings.has_writes = True
     if unknown := members.keys() - MEMBERS:
         raise ValueError(f"The request has the unknown member {min(unknown)!r}; attributes belong in Item or Key")
     clauses = {name: members[each] for each, name in CLAUSES.items() if members.get(each)}
     if not operation and "item" not in members and not clauses:
         raise ValueError('A table and a key may be the input of GetItem; to delete the item, write {"Delete": …}')
     is_update = clauses.keys() & {"UpdateExpression", "AttributeUpdates"}
-    operation = operation or ("PutItem" if "item" in members else "UpdateItem" if is_update else "DeleteItem")
+    if not operation:
+        if "item" in members:
+            operation = "PutItem"
+        elif is_update:
+            operation = "UpdateItem"
+        else:
+            operation = "DeleteItem"
     subject = "Item" if operation == "PutItem" else "Key"
     if (given := members.get(subject.lower())) is None:
         raise ValueError(f"The request has no {subject}")
@@ -77,28 +100,34 @@ def request_row(items: JsonItems, line: int, value: object, operation: str = "")
 
 
 def stream_row(items: JsonItems, line: int, value: object) -> FileRow:
-    """For a record of GetRecords, of a Lambda event or of Kinesis Data Streams."""
-    record, items.findings.has_writes = members_of(value), True
+    """Return the row for a record of GetRecords, of a Lambda event or of Kinesis Data Streams."""
+    record = members_of(value)
+    items.findings.has_writes = True
     if "dynamodb" not in record:
         raise ValueError("The record is not from a DynamoDB stream; if it is from Kinesis, decode its data first")
-    change, deleted = members_of(record["dynamodb"]), str(record.get("eventname")).upper() == "REMOVE"
+    change = members_of(record["dynamodb"])
+    deleted = str(record.get("eventname")).upper() == "REMOVE"
     if not deleted and not change.get("newimage"):
         raise ValueError("The stream record has no NewImage; the view type must be NEW_IMAGE or NEW_AND_OLD_IMAGES")
     item = items.item(line, change.get("keys" if deleted else "newimage"))
-    if "recordformat" in record:
+    if "recordformat" in record:  # it is from Kinesis
         item = _decoded_once({"M": item})["M"]
     whole, dot, fraction = str(change.get("approximatecreationdatetime") or "").partition(".")
-    time = whole and whole.zfill(32) + dot + fraction
+    time = whole.zfill(32) + dot + fraction if whole else ""  # padded, so that it sorts as text
     table = table_in(str(record.get("tablename") or record.get("eventsourcearn") or ""))
     return FileRow(line, item, deleted=deleted, replaces=True, time=time, table=table)
 
 
 def _decoded_once(value: Any) -> Any:
-    """Kinesis has binary values in base64 twice, as records that users of its client library posted show."""
+    """Remove one layer of base64 from all binary values.
+
+    Kinesis encodes them twice, as records posted by users of its client library show.
+    """
     match value:
         case {"B": str(text)}:
             try:
-                b64decode(inner := b64decode(text, validate=True), validate=True)
+                inner = b64decode(text, validate=True)
+                b64decode(inner, validate=True)  # only to check the second layer
             except ValueError:
                 raise ValueError("A binary value is not in base64 twice, as Kinesis writes it") from None
             return {"B": inner.decode()}
@@ -112,5 +141,5 @@ def _decoded_once(value: Any) -> Any:
 
 
 def table_in(name: str) -> str:
-    """The table in a name, or in the ARN of a table or stream."""
+    """Return the table's name from the ARN of a table or stream. A plain name is returned as it is."""
     return name.partition("/")[2].partition("/")[0] if name.startswith("arn:") else name

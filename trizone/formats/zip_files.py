@@ -15,7 +15,7 @@ from typing import IO, Final
 MEMBERS_MAX: Final = 100_000
 DIRECTORY_BYTES_MAX: Final = 16 << 20
 DICTIONARY_BYTES_MAX: Final = 256 << 20
-"""Of a member in LZMA. The highest level of 7-Zip takes that much."""
+"""The largest LZMA dictionary that a member may need. The highest level of 7-Zip takes that much."""
 _MEMBER_MAGIC: Final = b"PK\x03\x04"
 _PIECE_BYTES: Final = 1 << 20
 _LZMA_HEADER: Final = struct.Struct("<4xBI")
@@ -34,7 +34,7 @@ class CheckedZip(zipfile.ZipFile):
         # Only this private function gives the end record, and it is the one by which zipfile finds the directory.
         if not (end := zipfile._EndRecData(file)):  # type: ignore[attr-defined]
             raise zipfile.BadZipFile("it is cut off, or no zip file")
-        count, size = end[4:6]
+        count, size = end[4:6]  # the directory's entries and bytes
         if count > MEMBERS_MAX or size > DIRECTORY_BYTES_MAX:
             limit = f"{MEMBERS_MAX:,} files or {DIRECTORY_BYTES_MAX >> 20} MB of names"
             raise zipfile.BadZipFile(f"it lists more than {limit}")
@@ -52,9 +52,13 @@ class CheckedZip(zipfile.ZipFile):
                 yield from iter(partial(content.read, _PIECE_BYTES), b"")
             return
         # With these methods, zipfile unpacks all that it has read at once, and a kilobyte of bzip2 may hold a gigabyte.
-        raw, left, checksum = copy(entry), entry.file_size, 0
-        raw.compress_type, raw.file_size = zipfile.ZIP_STORED, entry.compress_size
-        del raw.CRC
+        # So open the member as if it were not compressed, and decompress it here.
+        raw = copy(entry)
+        raw.compress_type = zipfile.ZIP_STORED
+        raw.file_size = entry.compress_size
+        del raw.CRC  # it covers the decompressed content
+        left = entry.file_size
+        checksum = 0
         with self.open(raw) as packed:
             is_bzip2 = entry.compress_type == zipfile.ZIP_BZIP2
             decompressor = bz2.BZ2Decompressor() if is_bzip2 or not left else _lzma_decompressor(packed, left)
@@ -62,8 +66,10 @@ class CheckedZip(zipfile.ZipFile):
                 data = packed.read(_PIECE_BYTES) if decompressor.needs_input else b""
                 if decompressor.needs_input and not data:
                     break
-                yield (piece := decompressor.decompress(data, min(left, _PIECE_BYTES)))
-                left, checksum = left - len(piece), zlib.crc32(piece, checksum)
+                piece = decompressor.decompress(data, min(left, _PIECE_BYTES))
+                yield piece
+                left -= len(piece)
+                checksum = zlib.crc32(piece, checksum)
         if left or checksum != entry.CRC:
             raise zipfile.BadZipFile(f"Bad CRC-32 for file {entry.filename!r}")
 
@@ -71,7 +77,8 @@ class CheckedZip(zipfile.ZipFile):
 def _lzma_decompressor(packed: IO[bytes], size: int) -> lzma.LZMADecompressor:
     """Read the header of a member of `size` bytes, and return the decompressor for the rest."""
     parameters, dictionary = _LZMA_HEADER.unpack(packed.read(_LZMA_HEADER.size).ljust(_LZMA_HEADER.size, b"\0"))
-    if (dictionary := min(dictionary, size)) > DICTIONARY_BYTES_MAX:
+    dictionary = min(dictionary, size)
+    if dictionary > DICTIONARY_BYTES_MAX:
         raise zipfile.BadZipFile(f"it needs more than {DICTIONARY_BYTES_MAX >> 20} MB of memory, so unpack it yourself")
     coder = {"lc": parameters % 9, "lp": parameters // 9 % 5, "pb": parameters // 45}
     return lzma.LZMADecompressor(lzma.FORMAT_RAW, filters=[{"id": lzma.FILTER_LZMA1, "dict_size": dictionary, **coder}])

@@ -1,5 +1,9 @@
-"""Turns the rows of CSV or of a workbook into items. Cells are strings unless they have a type, and an empty cell is a
-missing attribute. Pure."""
+"""Turns the rows of CSV or of a workbook into items. Pure.
+
+Cells are strings unless they have a type, and an empty cell is a missing attribute. `_Header` follows ImportTable.
+`_LenientHeader` serves `trizone table import`: it also takes types from headings such as "price (N)" and from the
+command's options, reads the CSV of the AWS console, and warns of cells that the user may have meant otherwise.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +40,9 @@ HEADER_LINES_MAX: Final = 20
 """How far down the header may be, below a title or Excel's `sep=` line."""
 SAMPLE_ROWS: Final = 1_000
 SAMPLE_LENGTH: Final = 1 << 20
+"""The rows and characters that are read ahead, to detect decimal marks and the AWS console's format."""
 NAMED_COLUMNS_MAX: Final = 20
+"""The most columns that one warning names."""
 
 Record: TypeAlias = tuple[int, list[str]] | FileRow | None
 """A line and its cells, an error, or an empty row."""
@@ -47,6 +53,7 @@ _BOOLEANS: Final = dict.fromkeys(("true", "yes", "1"), True) | dict.fromkeys(("f
 _CODE: Final = re.compile(r"\s*(\+|-?0[0-9])")
 """Telephone numbers and postcodes would lose something as numbers."""
 _MANGLED: Final = re.compile(r'[0-9]([.,][0-9]+)?E\+[0-9]{2}|=".*"')
+"""A cell that a spreadsheet has rounded, as 1.2E+15, or wrapped in a formula."""
 _TOTAL: Final = re.compile(r"\s*((grand |sub-?)?totals?|sum|summe|gesamt(summe)?|totale|totaal)\s*:?\s*", re.IGNORECASE)
 
 
@@ -59,11 +66,16 @@ class BooleanCell(str):
 
 
 def has_keys(cells: Sequence[str], keys: Iterable[str], *, exactly: bool) -> bool:
-    """Whether this could be the header. Exactly, the letters have the keys' case, and all or no cells name a type."""
+    """Return whether the cells name all keys, and so could be the header.
+
+    With `exactly`, the case must match, and a heading such as "id (S)" counts only if all cells name a type.
+    """
     names = [cell.strip() for cell in cells]
     typed = [column[0] for column in map(parse_heading, names) if column]
     if exactly:
-        return {*names, *(typed if len(typed) == len(names) else ())} >= set(keys)
+        if len(typed) == len(names):
+            names += typed
+        return set(names) >= set(keys)
     return {name.casefold() for name in names + typed} >= {key.casefold() for key in keys}
 
 
@@ -75,21 +87,27 @@ def columns_for(name: str, columns: Collection[str], named: Collection[str] = ()
 
 
 def no_header(keys: Iterable[str], first: str) -> str:
-    """The error if no line has the keys."""
-    advice = (
-        f" (if it is UTF-16, add --encoding utf-16-{'be' if first[0] == chr(0) else 'le'})" if "\0" in first else ""
-    )
+    """Return the error message for a file in which no line names the keys. `first` is its first line."""
+    advice = ""
+    if "\0" in first:
+        byte_order = "be" if first[0] == "\0" else "le"
+        advice = f" (if it is UTF-16, add --encoding utf-16-{byte_order})"
     return f"No header names the key columns ({', '.join(keys)}); the first line is {first[:200]!r}{advice}"
 
 
 def sheet_rows(records: Iterator[Record], options: ReadOptions, findings: Findings) -> Rows:
-    """The first cells are the header, unless the options have one. Raises FileError if it is unusable."""
-    line, names = 0, list(options.header)
-    for record in () if names else records:
-        if isinstance(record, tuple):
-            line, names = record
-            break
-        yield record
+    """Yield a row for each record below the header. Raises FileError if the header is unusable.
+
+    The header is the first record with cells, unless the options have one.
+    """
+    line = 0
+    names = list(options.header)
+    if not names:
+        for record in records:
+            if isinstance(record, tuple):
+                line, names = record
+                break
+            yield record
     if not names:
         return
     header = _Header(names, options)
@@ -102,10 +120,10 @@ def sheet_rows(records: Iterator[Record], options: ReadOptions, findings: Findin
 
 
 class _Header:
-    """ImportTable's rules."""
+    """A header, which converts the rows below it by ImportTable's rules."""
 
     def __init__(self, names: list[str], options: ReadOptions) -> None:
-        """Raises FileError."""
+        """Check the names of the columns. Raises FileError."""
         names = [name.strip() for name in names] if options.lenient else names
         if len(names) > VALUES_MAX:
             raise FileError(TOO_MANY_VALUES)
@@ -113,15 +131,19 @@ class _Header:
             raise NotUtf8Error
         if repeated := [name for name, count in Counter(names).items() if name and count > 1]:
             raise FileError(f"The header has the column {repeated[0][:200]!r} twice")
-        if not options.lenient and (missing := set(options.keys) - set(names)):
+        missing = set(options.keys) - set(names)
+        if missing and not options.lenient:
             raise FileError(
                 f"The header lacks the key column {min(missing)!r}; check its case and the delimiter. "
                 f"It begins with {names[0][:200]!r}"
             )
-        self._names, self._options = names, options
+        self._names = names
+        self._options = options
+        # A row of CSV must reach the last column that has a name.
         self._width = max((number for number, name in enumerate(names, 1) if name), default=0)
 
     def row(self, line: int, cells: list[str]) -> FileRow | None:
+        """Convert cells to a row with an item or an error. None means that the row is skipped."""
         is_short = len(cells) < self._width and self._options.format == "CSV"
         if is_short or any(cells[len(self._names) :]):
             return FileRow(line, error=f"The header has {len(self._names)} columns, and the row has {len(cells)}")
@@ -135,7 +157,7 @@ class _Header:
         return FileRow(line, item)
 
     def finish(self) -> None:
-        pass
+        """Add any warnings about the whole file, after its last row."""
 
     def _item(self, line: int, cells: list[str]) -> Item:  # noqa: ARG002
         types = self._options.types
@@ -143,28 +165,33 @@ class _Header:
 
 
 class _LenientHeader(_Header):
-    """The command's rules. Where a file has two readings, it takes the literal one and names the other's option."""
+    """A header with the rules of `trizone table import`.
+
+    An ambiguous cell is read literally, with a warning that names the option for its other meaning.
+    """
 
     def __init__(self, line: int, names: list[str], options: ReadOptions, findings: Findings) -> None:
         super().__init__(names, options)
         self._findings = findings
         self._is_console = options.dialect == AWS_CONSOLE
         self._is_padded = any(name != name.strip() for name in names)
-        self._columns = self._keyed(line, self._typed(line))
-        self._options = options = self._with_header_case(options)
+        self._columns = self._with_key_case(line, self._parse_headings(line))
+        options = self._with_header_case(options)
+        self._options = options
         self._numbers = {
             name: NumberColumn(name, options.thousands, findings)
             for name, kind in self._columns
             if (kind or options.types.get(name)) == "N"
         }
-        self._looks: dict[str, str] = {}
-        """For each column of strings, the option that all its cells so far would fit."""
+        self._suggestions: dict[str, str] = {}
+        """For each column of strings, the option (such as --number) that fits all its cells so far; empty if none."""
         self._nullable: set[str] = set()
         """The columns with a cell null, which fits an option only in the AWS console's format."""
 
     def sampled(self, records: Iterator[Record]) -> Iterator[Record]:
-        """The same records, after a look at the first."""
-        start, length = [], 0
+        """Yield all records, after reading ahead to learn the file's conventions from the first ones."""
+        start = []
+        length = 0
         try:
             for record in records:
                 start.append(record)
@@ -180,10 +207,12 @@ class _LenientHeader(_Header):
 
     def row(self, line: int, cells: list[str]) -> FileRow | None:
         if self._options.trim:
+            # An unchanged cell keeps its class, such as NumberCell, which strip() would lose.
             cells = [cell if (bare := cell.strip()) == cell else bare for cell in cells]
         if cells == self._names and len(cells) > 1:
             return FileRow(line, error="The row repeats the header")
-        if _TOTAL.fullmatch(first := next(filter(None, cells), "")):
+        first = next(filter(None, cells), "")
+        if _TOTAL.fullmatch(first):
             if self._options.skip_totals:
                 return None
             advice = "if it is a spreadsheet's sum and no item, add --skip-totals"
@@ -191,15 +220,18 @@ class _LenientHeader(_Header):
         return super().row(line, cells)
 
     def finish(self) -> None:
-        if found := [f"{option} {shlex.quote(name)}" for name, option in self._looks.items() if option and name]:
-            if any(map(self._looks.get, self._nullable)):
+        """Suggest options for the columns of strings whose cells all fit another type."""
+        found = [f"{option} {shlex.quote(name)}" for name, option in self._suggestions.items() if option and name]
+        if found:
+            if any(map(self._suggestions.get, self._nullable)):
                 found.insert(0, f"--format {AWS_CONSOLE}")
             advice = f"to give them their types, add {' '.join(found[:NAMED_COLUMNS_MAX])}"
             self._findings.note("types", 0, f"Columns of numbers, booleans or JSON are stored as strings; {advice}")
 
-    def _typed(self, line: int) -> list[Column]:
-        """A type in the header counts unless the key has none."""
-        typed, keys = [parse_heading(name) for name in self._names], set(self._options.keys)
+    def _parse_headings(self, line: int) -> list[Column]:
+        """Return each column's name and type, if any. If a key's heading has no type, all are taken literally."""
+        typed = [parse_heading(name) for name in self._names]
+        keys = set(self._options.keys)
         is_literal = keys & set(self._names) if keys else not all(typed)
         if is_literal and not self._is_console:
             if any(typed):
@@ -208,11 +240,13 @@ class _LenientHeader(_Header):
             return [(name, "") for name in self._names]
         return [column or (name, "") for column, name in zip(typed, self._names, strict=True)]
 
-    def _keyed(self, line: int, columns: list[Column]) -> list[Column]:
-        """A column stands for a key that differs only in case."""
-        names, renamed = {name for name, _ in columns}, {}
+    def _with_key_case(self, line: int, columns: list[Column]) -> list[Column]:
+        """Return the columns, after renaming each that differs from a key only in case."""
+        names = {name for name, _ in columns}
+        renamed = {}
         for key in self._options.keys:
-            if (name := _column_for(key, names, (), f"the key {key!r}")) != key:
+            name = _column_for(key, names, (), f"the key {key!r}")
+            if name != key:
                 renamed[name] = key
                 self._findings.note(f"case {key}", line, f"The column {name!r} is stored as the key {key!r}")
         return [(renamed.get(name, name), kind) for name, kind in columns]
@@ -234,7 +268,10 @@ class _LenientHeader(_Header):
         )
 
     def _learn(self, line: int, cells: list[str]) -> None:
-        """A cell that only the AWS console can have written decides for the whole file."""
+        """Learn from a sample row which decimal marks the file has, and whether the AWS console wrote it.
+
+        One cell that only the console can have written decides for the whole file.
+        """
         for (name, kind), cell in zip(self._columns, cells, strict=False):
             if name in self._numbers and kind in ("", "N") and type(cell) is str:
                 self._numbers[name].learn(cell.removeprefix("'"))
@@ -277,6 +314,7 @@ class _LenientHeader(_Header):
         return item
 
     def _typed_value(self, line: int, name: str, kind: str, cell: str) -> AttributeValue:
+        """Convert a cell whose heading names a type. Raises ValueError."""
         if self._is_console:
             return typed_cell(kind, cell)
         value = parse_cell(kind, cell)
@@ -285,6 +323,7 @@ class _LenientHeader(_Header):
         return value
 
     def _value(self, line: int, name: str, cell: str) -> AttributeValue:
+        """Convert a cell whose heading names no type, and update the column's suggestion. Raises ValueError."""
         options = self._options
         if name in options.types:
             return {options.types[name]: str(cell)}
@@ -309,10 +348,11 @@ class _LenientHeader(_Header):
             cell = unguarded(cell)
         elif "console" not in self._findings.notes and len(cell) > 2 and nested_value(cell):
             self._note_console(line, name, "a string")
-            self._looks[name] = ""
-        if (option := self._looks.get(name)) != "" and cell != "null":
+            self._suggestions[name] = ""
+        option = self._suggestions.get(name)
+        if option != "" and cell != "null":
             fitting = _option_for(cell)
-            self._looks[name] = fitting if option in (None, fitting) else ""
+            self._suggestions[name] = fitting if option in (None, fitting) else ""
         return {"S": cell}
 
     def _note_console(self, line: int, name: str, reading: str) -> None:
@@ -327,6 +367,7 @@ def _column_for(name: str, columns: Collection[str], named: Collection[str], rol
 
 
 def _option_for(cell: str) -> str:
+    """Return the option for the type that a cell appears to have, or "" for ordinary text."""
     if cell.strip().lower() in ("true", "false"):
         return "--boolean"
     if cell.startswith(("[", "{")):
@@ -336,5 +377,6 @@ def _option_for(cell: str) -> str:
 
 
 def is_number(cell: str) -> bool:
-    """Whether a cell would lose nothing as a number."""
-    return not _CODE.match(cell := unguarded(cell)) and (cell.isdecimal() or bool(readings(cell)))
+    """Return whether a cell would lose nothing as a number."""
+    cell = unguarded(cell)
+    return not _CODE.match(cell) and (cell.isdecimal() or bool(readings(cell)))

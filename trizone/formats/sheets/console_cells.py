@@ -1,4 +1,4 @@
-"""The cells in the CSV of the AWS console and of NoSQL Workbench. Pure.
+"""Parses the cells in the CSV of the AWS console and of NoSQL Workbench. Pure.
 
 Lists and maps are DynamoDB JSON without the outer tag, and a set is its members in braces. The older console names
 each column's type, and the newer one does not.
@@ -19,13 +19,14 @@ _FORMULA_GUARD: Final = re.compile(r"^'(?=[=+\-@])")
 
 
 def unguarded(cell: str) -> str:
-    """Without the apostrophe that keeps a spreadsheet from seeing a formula."""
+    """Remove the apostrophe that keeps a spreadsheet from seeing a formula."""
     return _FORMULA_GUARD.sub("", cell)
 
 
 def nested_value(cell: str) -> AttributeValue | None:
-    """The list, map or set in a cell of a column without a type, if it has one."""
-    if not (cell := cell.strip()).startswith(("[", "{")):
+    """Return the list, map or set in a cell of a column without a type, or None if it has none."""
+    cell = cell.strip()
+    if not cell.startswith(("[", "{")):
         return None
     if (members := _parsed(cell)) is not None:
         outer = "L" if type(members) is list else "M"
@@ -36,7 +37,7 @@ def nested_value(cell: str) -> AttributeValue | None:
 
 
 def typed_cell(kind: str, cell: str) -> AttributeValue:
-    """The value in a column with a type. Raises ValueError."""
+    """Return the value of a cell in a column with a type. Raises ValueError."""
     text = cell.strip()
     if kind in ("S", "N", "B"):
         return {kind: unguarded(cell)}
@@ -52,6 +53,7 @@ def typed_cell(kind: str, cell: str) -> AttributeValue:
 
 
 def _members(text: str) -> list[Any] | None:
+    """Parse a set's members, in braces or brackets. Return None for any other text."""
     members: list[Any] | None = _parsed(f"[{text[1:-1]}]") if text[:1] + text[-1:] in ("{}", "[]") else None
     return members
 
@@ -64,6 +66,7 @@ def _parsed(text: str) -> Any:
 
 
 def _valid(value: Any) -> AttributeValue | None:
+    """Return the value in canonical form, or None if it is not valid DynamoDB JSON."""
     try:
         return canonical_value(standard_value(value, set())) if _has_tags_only(value) else None
     except (ApiError, ValueError, RecursionError):
@@ -71,10 +74,15 @@ def _valid(value: Any) -> AttributeValue | None:
 
 
 def _has_tags_only(value: Any) -> bool:
-    """{"n": 1} and {"S": "a", "size": 2} are plain JSON, although an SDK might have written them."""
+    """Return whether the value, and each value inside it, consists of one standard type tag.
+
+    {"n": 1} and {"S": "a", "size": 2} are plain JSON, although an SDK might have written them.
+    """
     if type(value) is not dict or len(value) != 1 or not value.keys() <= set(TAGS.values()):
         return False
     ((tag, content),) = value.items()
     if tag == "M" and type(content) is dict:
         return all(map(_has_tags_only, content.values()))
-    return all(map(_has_tags_only, content)) if tag == "L" and type(content) is list else True
+    if tag == "L" and type(content) is list:
+        return all(map(_has_tags_only, content))
+    return True

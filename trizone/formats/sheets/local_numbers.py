@@ -1,4 +1,4 @@
-"""Numbers as spreadsheets write them, with groups of digits and a decimal point or comma. Pure."""
+"""Parses numbers as spreadsheets write them, with groups of digits and a decimal point or comma. Pure."""
 
 from __future__ import annotations
 
@@ -11,44 +11,69 @@ THOUSANDS: Final = {"comma": ".", "dot": ","}
 """The decimal mark for each value of --thousands."""
 
 _SPACES: Final = " '’\xa0\u202f\u2009"
-_FORMS: Final = {
-    mark: re.compile(
+"""The characters that may separate groups of digits, whatever the decimal mark."""
+
+
+def _number_pattern(mark: str, group: str, lakhs: str = "") -> re.Pattern[str]:
+    """Return the pattern for numbers with this decimal mark and group separator.
+
+    It captures the sign, whole part, separator, fraction and exponent. `lakhs` adds India's grouping, as in 1,00,000.
+    """
+    return re.compile(
         rf"([+-]?)([0-9]*|[1-9][0-9]{{0,2}}([{group}{_SPACES}])(?:[0-9]{{3}}\3)*[0-9]{{3}}{lakhs})"
         rf"(?:[{mark}]([0-9]*))?([eE][+-]?[0-9]+)?"
     )
-    for mark, group, lakhs in ((".", ",", "|[1-9][0-9]?(?:,[0-9]{2})+,[0-9]{3}"), (",", ".", ""))
+
+
+_FORMS: Final = {
+    ".": _number_pattern(mark=".", group=",", lakhs="|[1-9][0-9]?(?:,[0-9]{2})+,[0-9]{3}"),
+    ",": _number_pattern(mark=",", group="."),
 }
 _LENGTH_MAX: Final = 200
 
 
 def readings(text: str) -> dict[str, str]:
-    """The number in DynamoDB's notation, for each decimal mark with which the text is one."""
-    text, found = text.strip().replace("−", "-"), {}
-    for mark, form in _FORMS.items() if len(text) <= _LENGTH_MAX else ():
-        if (match := form.fullmatch(text)) and (match[2] or match[4]):
-            whole, fraction = re.sub(r"\D", "", match[2]), f".{match[4]}" if match[4] else ""
+    """Return the numbers that the text may mean, in DynamoDB's notation, by decimal mark.
+
+    For example, "1,250" gives {".": "1250", ",": "1.250"}.
+    """
+    text = text.strip().replace("−", "-")
+    if len(text) > _LENGTH_MAX:
+        return {}
+    found = {}
+    for mark, form in _FORMS.items():
+        match = form.fullmatch(text)
+        if match and (match[2] or match[4]):
+            whole = re.sub(r"\D", "", match[2])
+            fraction = f".{match[4]}" if match[4] else ""
             found[mark] = f"{match[1]}{whole}{fraction}{match[5] or ''}"
     return found
 
 
 class NumberColumn:
-    """Reads 1.250 and 1,250 by the option or by the column's other cells, such as 0,5."""
+    """A column of numbers. It reads an ambiguous cell, such as 1.250, by --thousands or by other cells, such as 0,5."""
 
     def __init__(self, name: str, thousands: str, findings: Findings) -> None:
         self._name = name
         self._findings = findings
-        self._given = THOUSANDS.get(thousands, "")
-        self._marks: set[str] = set()
-        self._assumed = False
+        self._given = THOUSANDS.get(thousands, "")  # the decimal mark that the user chose
+        self._marks: set[str] = set()  # the decimal marks of the unambiguous cells
+        self._assumed = False  # whether a cell was read with a decimal point for lack of evidence
 
     def learn(self, text: str) -> None:
-        """See a cell before any is read."""
-        if not text.isdigit() and len(found := readings(text)) == 1:
+        """Record the decimal mark of a sample cell, if it is unambiguous. Call this before the first `read`."""
+        if text.isdigit():
+            return
+        found = readings(text)
+        if len(found) == 1:
             self._marks |= found.keys()
 
     def read(self, line: int, text: str) -> str:
-        """The number, not validated yet. Raises ValueError."""
-        if text.isdigit() or not (found := readings(text)):
+        """Convert a cell to DynamoDB's notation, without validating it. Raises ValueError if its mark is unclear."""
+        if text.isdigit():
+            return text
+        found = readings(text)
+        if not found:
             return text
         if self._given:
             if self._given not in found:
@@ -57,9 +82,10 @@ class NumberColumn:
         if len(found) == 1 and not (self._assumed and "," in found):
             self._marks |= found.keys()
         elif len(set(found.values())) == 1 and len(found) > 1:
-            pass
+            pass  # both marks give the same number
         elif len(found) > 1 and len(self._marks) == 1:
-            return found[min(self._marks)]
+            (mark,) = self._marks
+            return found[mark]
         elif "," in text or self._marks:
             raise ValueError(
                 f"The decimal mark of {text!r} in {self._name!r} is unclear; add --thousands comma for numbers like "

@@ -1,4 +1,4 @@
-"""Verifies the parts of an Excel workbook, and checks the size of each before it is parsed.
+"""Verifies the parts of an Excel workbook (the files in its zip archive), and checks their sizes before parsing.
 
 openpyxl builds several objects for each style and string, which takes minutes for a bloated workbook. So this module
 reads those two parts itself.
@@ -22,7 +22,7 @@ STRINGS_BYTES_MAX: Final = 64 << 20
 STRINGS_MAX: Final = 2_000_000
 """A plain string has two XML elements, and the part may have twice this many."""
 PART_BYTES_MAX: Final = 16 << 20
-"""Of each other part that is read whole, such as the styles."""
+"""The limit for each other part that is read whole, such as the styles."""
 PART_ELEMENTS_MAX: Final = 200_000
 STYLE_ELEMENTS_MAX: Final = 1_000_000
 """Excel allows 65,490 styles, each of which may have its own font, fill and border."""
@@ -31,7 +31,9 @@ FORMAT_LENGTH_MAX: Final = 255
 
 _PIECE_BYTES: Final = 1 << 20
 _ADVICE: Final = "save the sheet as CSV"
-_STRING, _RUN, _TEXT = (f"{{{SHEET_MAIN_NS}}}{name}" for name in ("si", "r", "t"))
+_STRING: Final = f"{{{SHEET_MAIN_NS}}}si"
+_RUN: Final = f"{{{SHEET_MAIN_NS}}}r"
+_TEXT: Final = f"{{{SHEET_MAIN_NS}}}t"
 
 
 class WorkbookParts(CheckedZip):
@@ -46,7 +48,7 @@ class WorkbookParts(CheckedZip):
                 raise ValueError("it is not compressed as Excel does")
             with self.open(entry) as part:
                 while part.read(_PIECE_BYTES):
-                    pass
+                    pass  # zipfile verifies the checksum at the end
 
     def stream(self, name: str) -> IO[bytes]:
         """Open a part with XML. Entities are refused, because they can multiply its size."""
@@ -73,7 +75,8 @@ class WorkbookParts(CheckedZip):
 
     def shared_strings(self, name: str) -> list[str]:
         """Return the strings that cells refer to, without their formatting and phonetic guides."""
-        content, strings = self._whole(name, STRINGS_BYTES_MAX, 2 * STRINGS_MAX + 1), []
+        content = self._whole(name, STRINGS_BYTES_MAX, 2 * STRINGS_MAX + 1)
+        strings = []
         if content.count(b"<si") > STRINGS_MAX:
             raise FileError(f"The workbook has more than {STRINGS_MAX:,} different strings; {_ADVICE}")
         for _, element in iterparse(io.BytesIO(content)):
@@ -84,10 +87,15 @@ class WorkbookParts(CheckedZip):
         return strings
 
     def _whole(self, name: str, bytes_max: int, elements_max: int) -> bytes:
-        if (size := self.getinfo(name).file_size) > bytes_max:
+        """Return a part's content. Raises FileError if it has too many bytes or XML elements."""
+        size = self.getinfo(name).file_size
+        if size > bytes_max:
             raise FileError(f"The workbook's {name[:100]} is larger than {bytes_max >> 20} MB when unpacked; {_ADVICE}")
         with self.stream(name) as part:
             content = part.read(size)  # without a size, zipfile unpacks up to 1 GB and then cuts
-        if content.count(b"<") - content.count(b"</") - content.startswith(b"<?") > elements_max:
+        elements = content.count(b"<") - content.count(b"</")
+        if content.startswith(b"<?"):  # the XML declaration
+            elements -= 1
+        if elements > elements_max:
             raise FileError(f"The workbook's {name[:100]} has more than {elements_max:,} XML elements; {_ADVICE}")
         return content

@@ -56,10 +56,11 @@ class _SheetPart(NamedTuple):
 
 
 class _RowSource:
-    """Counts the bytes of XML that are read for one row. The parser holds them all."""
+    """A sheet's XML, with a limit on the bytes that the parser holds. The caller resets `held` after each row."""
 
     def __init__(self, part: IO[bytes]) -> None:
-        self._part, self.held = part, 0
+        self._part = part
+        self.held = 0
 
     def read(self, size: int = 1 << 14, /) -> bytes:
         data = self._part.read(size)
@@ -87,9 +88,8 @@ def workbook_rows(file: IO[bytes], options: ReadOptions, findings: Findings) -> 
             for name, (state, link) in parts_of.items()
             if link.Type.endswith("/worksheet")
         }
-        yield from sheet_rows(
-            _chosen_sheet(partial(_Sheet, reader, formats, findings), sheets, options, findings), options, findings
-        )
+        new_sheet = partial(_Sheet, reader, formats, findings)
+        yield from sheet_rows(_chosen_sheet(new_sheet, sheets, options, findings), options, findings)
     except (*_DAMAGE, *_UNSUPPORTED) as error:
         raise FileError(f"The file is not a valid .xlsx workbook: {str(error)[:200]}") from error
 
@@ -97,14 +97,18 @@ def workbook_rows(file: IO[bytes], options: ReadOptions, findings: Findings) -> 
 def _chosen_sheet(
     new_sheet: Callable[[], _Sheet], sheets: dict[str, _SheetPart], options: ReadOptions, findings: Findings
 ) -> Iterator[Record]:
-    """Return the records from the header on, of the named sheet or of the first visible one that has the keys."""
+    """Return the records from the header on, of the named sheet or of the first visible one that has the keys.
+
+    A sheet with a doubtful header (see `_from_header`) is chosen only if no other has the keys. Raises FileError.
+    """
     titles = ", ".join(map(repr, sheets))[:500]
     advice = f"; choose one of the sheets {titles} with --sheet" if len(sheets) > 1 or options.sheet else ""
     wanted = options.sheet.casefold()
     names = [name for name, part in sheets.items() if (name.casefold() == wanted if wanted else part.is_visible)]
     if wanted and not names:
         raise FileError(f"The workbook has no sheet {options.sheet!r}{advice}")
-    problem = doubted = ""
+    problem = ""  # the first error about a missing header
+    doubted = ""  # the name of the sheet with a doubtful header
     for name in names:
         records, is_doubtful, problem_here = _from_header(new_sheet().records(sheets[name].path), options)
         if records is not None and doubted:
@@ -112,7 +116,9 @@ def _chosen_sheet(
         if records is not None and not is_doubtful:
             break
         findings.notes.clear()
-        doubted, problem = doubted or (name if is_doubtful else ""), problem or problem_here
+        if is_doubtful and not doubted:
+            doubted = name
+        problem = problem or problem_here
     else:
         if problem and not doubted:
             raise FileError(problem + advice)
@@ -126,14 +132,19 @@ def _chosen_sheet(
 
 
 def _from_header(records: Iterator[Record], options: ReadOptions) -> tuple[Iterator[Record] | None, bool, str]:
-    """Find the header, and return the records from it on, whether it is doubtful, and an error if there is none."""
+    """Find the header, and return the records from it on, whether it is doubtful, and an error if there is none.
+
+    A header is doubtful below a row of several cells: the key's name may then be an entry in a list of the columns.
+    """
     start = list(islice(filter(None, records), HEADER_LINES_MAX))
     cells = {at: record[1] for at, record in enumerate(start) if isinstance(record, tuple)}
     found = (at for exactly in (True, False) for at in cells if has_keys(cells[at], options.keys, exactly=exactly))
     if (header := next(found, None)) is None:
-        return None, False, no_header(options.keys, ", ".join(next(iter(cells.values()), []))) if start else ""
-    # Below a row of several cells, the key's name may be an entry in a list of the columns.
-    return chain(start[header:], records), any(sum(map(bool, cells[at])) > 1 for at in cells if at < header), ""
+        first_row = ", ".join(next(iter(cells.values()), []))
+        problem = no_header(options.keys, first_row) if start else ""
+        return None, False, problem
+    is_doubtful = any(sum(map(bool, cells[at])) > 1 for at in cells if at < header)
+    return chain(start[header:], records), is_doubtful, ""
 
 
 def _code_shape(number_format: str) -> list[str]:
@@ -143,11 +154,14 @@ def _code_shape(number_format: str) -> list[str]:
 
 
 class _Sheet:
+    """The parser for one pass through a sheet. `formats` has the number format of each style."""
+
     def __init__(self, reader: Any, formats: list[str], findings: Findings) -> None:
-        """`formats` has the number format of each style."""
-        self._archive, self._findings = reader.archive, findings
+        self._archive = reader.archive
+        self._findings = findings
         shapes = {each: _code_shape(each) for each in set(formats)}
-        dates, durations = set(filter(is_date_format, shapes)), set(filter(is_timedelta_format, shapes))
+        dates = set(filter(is_date_format, shapes))
+        durations = set(filter(is_timedelta_format, shapes))
         self._parser = parts.WorkSheetParser(
             None,
             reader.shared_strings,
@@ -159,8 +173,9 @@ class _Sheet:
         self._codes = {at: shapes[each] for at, each in enumerate(formats) if shapes[each]}
 
     def records(self, path: str) -> Iterator[Record]:
+        """Yield a record for each row of the sheet at `path` in the archive, and then free the row's XML."""
         parents: list[Element] = []
-        held = 0
+        held = 0  # the XML elements in memory
         with self._archive.stream(path) as part:
             source = _RowSource(part)
             for event, element in iterparse(source, ("start", "end")):
@@ -168,7 +183,8 @@ class _Sheet:
                     if not parents and element.tag != f"{{{SHEET_MAIN_NS}}}worksheet":
                         raise FileError("The sheet is not in Excel's usual format, perhaps Strict Open XML")
                     parents.append(element)
-                    if (held := held + 1) > ROW_ELEMENTS_MAX:
+                    held += 1
+                    if held > ROW_ELEMENTS_MAX:
                         raise FileError("A row of the sheet has more cells than Excel allows")
                     continue
                 parents.pop()
@@ -206,7 +222,8 @@ class _Sheet:
 
     def _text(self, line: int, cell: dict[str, Any], element: Element) -> str:
         """Return a cell's value as text. Raises ValueError for an error or a formula without a result."""
-        value, is_formula = cell["value"], element.find(parts.FORMULA_TAG) is not None
+        value = cell["value"]
+        is_formula = element.find(parts.FORMULA_TAG) is not None
         if cell["data_type"] == "e":
             raise ValueError(f"has the error {value}")
         if isinstance(value, int | float) and abs(value) >= EXACT_MAX:
@@ -218,7 +235,9 @@ class _Sheet:
             case bool():
                 return BooleanCell(str(value).lower())
             case int() if value >= 0 and (shape := self._codes.get(cell["style_id"])):
-                digits = str(value).zfill(places := shape.count("0"))
+                places = shape.count("0")
+                digits = str(value).zfill(places)
+                # Each 0 of the format shows one digit, and the first also shows any surplus.
                 shown = iter([digits[: 1 - places], *digits[1 - places :]])
                 text = "".join(next(shown) if part == "0" else part.strip('"').removeprefix("\\") for part in shape)
                 if text != digits:
@@ -234,7 +253,6 @@ class _Sheet:
                 return text.removesuffix("000") if "." in text else text
             case timedelta():
                 minutes, seconds = divmod(round(abs(value.total_seconds()), 3), 60)
-                return f"{'-' * (value.days < 0)}{minutes // 60:.0f}:{minutes % 60:02.0f}:{seconds:06.3f}".removesuffix(
-                    ".000"
-                )
+                sign = "-" if value.days < 0 else ""
+                return f"{sign}{minutes // 60:.0f}:{minutes % 60:02.0f}:{seconds:06.3f}".removesuffix(".000")
         return _ESCAPE.sub(lambda match: chr(int(match[1], 16)), value or "")
