@@ -1,4 +1,4 @@
-"""Which resources a resource refers to, and the order that follows from it."""
+"""Finds the dependencies between a CloudFormation template's resources, and the order in which to deploy them."""
 
 from __future__ import annotations
 
@@ -14,13 +14,18 @@ from trizone.formats.templates.names import StackNames
 
 
 def ordered_dependencies(names: StackNames, supported: Collection[str]) -> dict[str, tuple[str, ...]]:
-    """For each supported resource, those that it needs directly or through skipped ones. They come before it."""
+    """Return the dependencies of each resource in `supported`, in the order of deployment. Raises TemplateError.
+
+    Only supported resources are deployed and listed, but a dependency through a skipped resource counts too.
+    """
     direct: dict[str, set[str]] = {}
     needs: dict[str, tuple[str, ...]] = {}
     for start in supported:
-        seen, waiting = set[str](), [start]
+        seen: set[str] = set()
+        waiting = [start]
         while waiting:
-            if (current := waiting.pop()) not in direct:
+            current = waiting.pop()
+            if current not in direct:
                 direct[current] = _direct(names, current, strict=current in supported)
             names.evaluator.work.spend(("Resources", start), 1, len(direct[current]))
             new = direct[current] - seen
@@ -36,10 +41,12 @@ def ordered_dependencies(names: StackNames, supported: Collection[str]) -> dict[
 
 
 def _direct(names: StackNames, logical_id: str, strict: bool) -> set[str]:
+    """Return the existing resources that this one names. With `strict`, an undefined name in DependsOn is an error."""
     resource = members(names.resources[logical_id])
     named = {each for each in listed(resource.get("DependsOn")) if isinstance(each, str)}
     made_later = "Transform" in names.evaluator.template or "Fn::Transform" in names.resources
-    if strict and not made_later and (missing := sorted(named - names.resources.keys())):
+    missing = sorted(each for each in named if each not in names.resources)
+    if strict and missing and not made_later:
         reason = f"Template format error: Unresolved resource dependencies [{', '.join(missing)}]"
         raise TemplateError(f"{reason} in the Resources block of the template", ("Resources", logical_id, "DependsOn"))
     named.update(each.partition(".")[0].strip() for each in referred(names, resource.get("Properties")))
@@ -51,10 +58,11 @@ def _direct(names: StackNames, logical_id: str, strict: bool) -> set[str]:
 
 
 def referred(names: StackNames, node: Any) -> Iterator[str]:
-    """The names in references, without those in a branch that is not taken."""
-    names.evaluator.work.spend((), 1, len(node) if isinstance(node, str) else 0)
+    """Yield the names that an expression refers to, except in a branch of Fn::If that is not taken."""
+    names.evaluator.work.spend((), characters=len(node) if isinstance(node, str) else 0)
     function = function_of(node)
-    match function, listed(node[function]) if function else None:
+    arguments: Any = listed(node[function]) if function else None
+    match function, arguments:
         case "Ref" | "Fn::GetAtt", [str(name), *_]:
             yield name
         case "Ref" | "Fn::GetAtt", [dict(computed), *_]:
@@ -71,18 +79,24 @@ def referred(names: StackNames, node: Any) -> Iterator[str]:
                     found = list(referred(names, names.evaluator.template["Outputs"][key]["Value"]))
                 yield from found
         case "Fn::Sub", [str(text), *rest]:
-            names.evaluator.work.spend((), 0, len(text))
-            yield from (each for each in SUBSTITUTION.findall(text) if not rest or each not in members(rest[0]))
+            names.evaluator.work.spend((), steps=0, characters=len(text))
+            variables = members(rest[0]) if rest else {}
+            yield from (each for each in SUBSTITUTION.findall(text) if each not in variables)
             yield from referred(names, rest)
         case "Fn::If", [condition, yes, no]:
             holds = _truth(names, condition)
-            yield from referred(names, [yes, no] if holds is None else yes if holds else no)
+            if holds is None:
+                yield from referred(names, [yes, no])
+            else:
+                yield from referred(names, yes if holds else no)
         case _ if isinstance(node, dict | list):
-            for each in node.values() if isinstance(node, dict) else node:
+            children = node.values() if isinstance(node, dict) else node
+            for each in children:
                 yield from referred(names, each)
 
 
 def _nested_export(names: StackNames, imported: Any) -> str:
+    """Return the key of the nested stack's output that supplies an Fn::ImportValue, or "" if none does."""
     if not any(kinds.PATH in members(each) for each in members(names.evaluator.template.get("Outputs")).values()):
         return ""
     try:
@@ -94,6 +108,7 @@ def _nested_export(names: StackNames, imported: Any) -> str:
 
 
 def _truth(names: StackNames, condition: Any) -> bool | None:
+    """Evaluate a condition. Return None if there is none, or if it cannot be evaluated."""
     try:
         return None if condition is None else names.evaluator.condition(condition, ())
     except TemplateLimitError:

@@ -1,4 +1,7 @@
-"""Parses YAML or JSON within limits, into containers that know the lines of their members."""
+"""Parses a template's YAML or JSON, with limits on its size and depth.
+
+The resulting dicts and lists know the place (file and line) of each member, so that errors can point to it.
+"""
 
 from __future__ import annotations
 
@@ -26,18 +29,23 @@ _FRACTION: Final = re.compile(r"-?[0-9]{1,17}\.[0-9]{1,17}")
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 _WORDS: Final[Mapping[str, bool | None]] = {"": None, "~": None, "null": None, "true": True, "false": False}
 _OLD_WORDS: Final[Mapping[str, bool | None]] = {**_WORDS, "yes": True, "on": True, "no": False, "off": False}
-_SLIPS: Final = {
+"""The keywords of YAML 1.1."""
+_ADVICE_BY_MISTAKE: Final = {
     "\t": "indent with spaces, not tabs",
     "\xa0": "replace the no-break spaces with plain ones",
     "```": "remove the Markdown fence",
     "// ": "neither JSON nor YAML has // comments",
 }
 _TABLE: Final = re.compile("'Type': 'AWS::(DynamoDB::|Serverless::SimpleTable)")
+"""Finds a table in the `str()` of a parsed value."""
+_MAX_WARNINGS: Final = 20
+_MAX_ERROR_STEPS: Final = 6
+"""How much of its path a parsing error shows."""
 _YAML_TAG: Final = "tag:yaml.org,2002:"
 
 
 class LinedDict(dict[str, Any]):
-    """`places` has the file and line of each key that was read from a file."""
+    """A dict whose `places` has the file and line of each key that was read from a file."""
 
     def __init__(self, source: Mapping[str, Any] | None = None) -> None:
         super().__init__(source or {})
@@ -50,7 +58,7 @@ class LinedDict(dict[str, Any]):
 
 
 class LinedList(list[Any]):
-    """`places` has the file and line of each item that was read from a file."""
+    """A list whose `places` has the file and line of each item that was read from a file."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -63,19 +71,21 @@ class LinedList(list[Any]):
 
 
 def place_of(container: object, key: str | int) -> FileLine | None:
-    """Where a member was written, if its container knows."""
+    """Return where a member was written, if its container knows."""
     places: Mapping[str | int, FileLine] = getattr(container, "places", {})
     return places.get(key)
 
 
 def members(value: object) -> dict[str, Any]:
-    """The value if it is a mapping, else an empty one."""
+    """Return the value if it is a mapping, else an empty one."""
     return value if isinstance(value, dict) else {}
 
 
 def listed(value: object) -> list[Any]:
-    """For members that take one value or several."""
-    return value if isinstance(value, list) else [] if value is None else [value]
+    """Return a member that takes one value or several as a list. None gives an empty list."""
+    if isinstance(value, list):
+        return value
+    return [] if value is None else [value]
 
 
 @dataclass(frozen=True)
@@ -87,8 +97,9 @@ class TemplateDocument:
     warnings: tuple[str, ...] = ()
 
     def place(self, path: TemplatePath) -> FileLine:
-        """That of the longest part of the path that has one."""
-        found, value = (self.file, 0), self.data
+        """Return the file and line of the value at `path`, or of its nearest ancestor that has them."""
+        found = (self.file, 0)
+        value = self.data
         for step in path:
             found = place_of(value, step) or found
             try:
@@ -98,13 +109,17 @@ class TemplateDocument:
         return found
 
     def locate(self, error: TemplateError) -> TemplateError:
+        """Give an error the file and line of its path, unless it has a line, and return it."""
         if not error.line:
             error.file, error.line = self.place(error.path)
         return error
 
 
 def parse(body: str | bytes, file: str = "", *, old_booleans: bool = True) -> TemplateDocument:
-    """CloudFormation reads YAML 1.1, where `yes` and `off` are booleans. Serverless does not."""
+    """Parse YAML or JSON. Raises TemplateError.
+
+    With `old_booleans`, `yes` and `off` are booleans, as in CloudFormation's YAML 1.1. In Serverless they are not.
+    """
     text = decoded(body, file)
     builder = _TreeBuilder(file)
     if text.lstrip().startswith("{") and not file.endswith((".yml", ".yaml")):
@@ -115,9 +130,9 @@ def parse(body: str | bytes, file: str = "", *, old_booleans: bool = True) -> Te
 
 
 def decoded(body: str | bytes, file: str) -> str:
-    """The text, without a byte order mark and with plain line ends."""
+    """Return a file's text, without a byte order mark and with plain line ends."""
     too_large = TemplateLimitError(TOO_LARGE, file=file)
-    if len(body) > 2 * MAX_BYTES + 2:
+    if len(body) > 2 * MAX_BYTES + 2:  # even for UTF-16 with a byte order mark
         raise too_large
     try:
         text = body if isinstance(body, str) else body.decode(_encoding(body))
@@ -141,6 +156,8 @@ def _encoding(body: bytes) -> str:
 
 
 class _Anchored(NamedTuple):
+    """The value of a YAML anchor, with the sizes that each alias of it adds to the document."""
+
     value: Any
     values: int
     characters: int
@@ -149,18 +166,23 @@ class _Anchored(NamedTuple):
 
 @dataclass
 class _OpenContainer:
+    """A mapping or list whose end has not been parsed yet."""
+
     value: LinedDict | LinedList
     line: int
     tag: str
     anchor: str | None
     before: tuple[int, int]
+    """The document's counts of values and characters when the container began."""
     depth: int = 1
     key: tuple[str, int] | None = None
+    """The key that awaits its value, and its line."""
     merged: list[Any] = field(default_factory=list)
+    """The values of its merge keys (<<)."""
 
 
 class _TreeBuilder:
-    """Takes a parser's events. It does not recurse, and stops at the first one that passes a limit."""
+    """The receiver of a parser's events. It builds `root` without recursion, and raises once a limit is exceeded."""
 
     def __init__(self, file: str) -> None:
         self.file = file
@@ -171,14 +193,21 @@ class _TreeBuilder:
         self._values = self._characters = self._aliases = 0
 
     def error(self, reason: str, line: int, kind: type[TemplateError] = TemplateError) -> TemplateError:
-        steps = (len(each.value) if isinstance(each.value, list) else each.key and each.key[0] for each in self._open)
-        return kind(reason, tuple(step for step in steps if step is not None)[:6], self.file, line)
+        """Return an error with the path of the value that is being parsed."""
+        steps: list[str | int] = []
+        for container in self._open:
+            if isinstance(container.value, list):
+                steps.append(len(container.value))
+            elif container.key is not None:
+                steps.append(container.key[0])
+        return kind(reason, tuple(steps[:_MAX_ERROR_STEPS]), self.file, line)
 
     def begin(self, value: LinedDict | LinedList, line: int, tag: str = "", anchor: str | None = None) -> None:
         self._open.append(_OpenContainer(value, line, tag, anchor, (self._values, self._characters)))
-        self._count(1, 0, 0, line)
+        self._count(values=1, characters=0, depth=0, line=line)
 
     def end(self) -> None:
+        """Close the innermost container, apply its merge keys, and add it to its parent."""
         done = self._open.pop()
         for source in done.merged:
             if not isinstance(source, dict) or not isinstance(done.value, LinedDict):
@@ -188,14 +217,15 @@ class _TreeBuilder:
                     done.value.put(key, source[key], place_of(source, key))
         value = _tagged(done.tag, done.value)
         if done.anchor:
-            grown = (self._values - done.before[0], self._characters - done.before[1])
-            self._anchors[done.anchor] = _Anchored(value, *grown, done.depth)
+            values = self._values - done.before[0]
+            characters = self._characters - done.before[1]
+            self._anchors[done.anchor] = _Anchored(value, values, characters, done.depth)
         self._attach(value, done.line, done.depth)
 
     def scalar(self, value: Any, text: str, line: int, anchor: str | None = None) -> None:
         if not text.isascii() and _SURROGATE.search(text):
             raise self.error("A string has half of a surrogate pair; write the whole character.", line)
-        self._count(1, len(text), 0, line)
+        self._count(values=1, characters=len(text), depth=0, line=line)
         if anchor:
             self._anchors[anchor] = _Anchored(value, 1, len(text), 0)
         self._attach(text if self._wants_key() else value, line, 0)
@@ -208,6 +238,7 @@ class _TreeBuilder:
         self._attach(found.value, line, found.depth)
 
     def _count(self, values: int, characters: int, depth: int, line: int) -> None:
+        """Add to the document's size. Raises TemplateLimitError."""
         self._values += values
         self._characters += characters
         if len(self._open) + depth > MAX_DEPTH:
@@ -224,6 +255,7 @@ class _TreeBuilder:
         return bool(self._open) and isinstance(self._open[-1].value, dict) and self._open[-1].key is None
 
     def _attach(self, value: Any, line: int, depth: int) -> None:
+        """Add a complete value to the innermost container: as an element, as a key, or as its last key's value."""
         if not self._open:
             self.root = value
             return
@@ -234,7 +266,8 @@ class _TreeBuilder:
         elif parent.key is None:
             # Unquoted, {{resolve:ssm:name}} and the {{name}} of other tools are mappings used as keys.
             parent.key = (value if isinstance(value, str) else json.dumps(value), line)
-            self._count(0, 0 if isinstance(value, str) else len(parent.key[0]), 0, line)
+            uncounted = 0 if isinstance(value, str) else len(parent.key[0])
+            self._count(values=0, characters=uncounted, depth=0, line=line)
         else:
             key, line = parent.key
             if key == "<<":
@@ -244,28 +277,28 @@ class _TreeBuilder:
                     reason = f"The key is also on line {parent.value.places[key][1]}"
                     if parent.value[key] != value and _TABLE.search(str(parent.value[key])):
                         raise self.error(f"{reason}, whose table would be lost; join or rename the two.", line)
-                    if len(self.warnings) < 20:
+                    if len(self.warnings) < _MAX_WARNINGS:
                         self.warnings.append(str(self.error(f"{reason}; the last one counts.", line)))
                 parent.value.put(key, value, (self.file, line))
             parent.key = None
 
 
 def _tagged(tag: str, value: Any) -> Any:
-    """The long form of a short one such as `!Ref`."""
+    """Convert a function's short form, such as `!Ref x`, to its long form, {"Ref": "x"}."""
     if not tag.startswith("!") or tag == "!":
         return value
     return {tag[1:] if tag in ("!Ref", "!Condition") else f"Fn::{tag[1:]}": value}
 
 
 def number_or_text(text: str) -> int | float | str:
-    """A number only if it reads back the same, so that 007, 1.10 and 2010-09-09 keep their spelling."""
+    """Convert text to a number only if that prints the same, so that 007, 1.10 and 2010-09-09 keep their spelling."""
     if _INTEGER.fullmatch(text):
         return int(text)
     return float(text) if _FRACTION.fullmatch(text) and repr(float(text)) == text else text
 
 
 def _read_json(text: str, builder: _TreeBuilder) -> None:
-    """`json` judges the syntax, and a second pass finds the lines."""
+    """Feed JSON to the builder. `json` checks the syntax, and a second pass finds the values and their lines."""
     try:
         json.loads(text, strict=False, parse_int=str)
     except json.JSONDecodeError as error:
@@ -290,6 +323,7 @@ def _read_json(text: str, builder: _TreeBuilder) -> None:
 
 
 def _json_word(token: str) -> object:
+    """Return the value of a JSON keyword or number."""
     if token in _WORDS:
         return _WORDS[token]
     if token.lstrip("-").isdigit():
@@ -298,6 +332,7 @@ def _json_word(token: str) -> object:
 
 
 def _read_yaml(text: str, builder: _TreeBuilder, words: Mapping[str, bool | None]) -> None:
+    """Feed YAML to the builder. `words` has the keywords for booleans and null."""
     import yaml
 
     try:
@@ -306,7 +341,7 @@ def _read_yaml(text: str, builder: _TreeBuilder, words: Mapping[str, bool | None
             line, tag = event.start_mark.line + 1, getattr(event, "tag", None) or ""
             if isinstance(event, yaml.ScalarEvent):
                 value = _yaml_scalar(event.value, tag, not event.style, words)
-                if builder.root is None or value is not None:
+                if builder.root is None or value is not None:  # an empty second document is allowed
                     _check_one_document(builder, line)
                     builder.scalar(value, event.value, line, event.anchor)
             elif isinstance(event, yaml.CollectionStartEvent):
@@ -320,7 +355,7 @@ def _read_yaml(text: str, builder: _TreeBuilder, words: Mapping[str, bool | None
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 0
         near = "".join(text.split("\n")[max(line - 2, 0) : line])
-        advice = next((f"; {words}" for sign, words in _SLIPS.items() if sign in near), "")
+        advice = next((f"; {remedy}" for sign, remedy in _ADVICE_BY_MISTAKE.items() if sign in near), "")
         raise builder.error(f"This is not valid YAML: {error.problem}{advice}.", line) from None
     except (yaml.YAMLError, UnicodeError) as error:
         line = text.encode()[: getattr(error, "position", 0)].count(b"\n") + 1
@@ -333,6 +368,7 @@ def _check_one_document(builder: _TreeBuilder, line: int) -> None:
 
 
 def _yaml_scalar(text: str, tag: str, plain: bool, words: Mapping[str, bool | None]) -> Any:
+    """Return the value of a YAML scalar. It is `plain` if it is neither quoted nor a block."""
     if tag.removeprefix(_YAML_TAG) not in ("int", "float", "bool", "null") and (tag or not plain):
         return _tagged(tag, text)
     if text.lower() in words and text in (text.lower(), text.upper(), text.capitalize()):

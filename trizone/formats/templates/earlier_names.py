@@ -1,6 +1,10 @@
-"""Tells whether a stack's tables have their names from the way in which earlier versions read a project's settings.
+"""Detects deployed tables whose names depend on how earlier versions of Trizone read a project's settings.
 
-A table whose name changes is replaced by an empty one, so such a stack keeps that reading.
+Up to 0.5, Trizone read samconfig.toml and `.env` files differently from SAM and Serverless. That earlier reading and
+the corrected one may give a table different names. A table whose name changes is replaced by an empty one, so such a
+stack keeps the earlier reading.
+
+All mappings of table names here are by logical id. An empty name is a generated one, which fits any deployed name.
 """
 
 from __future__ import annotations
@@ -27,11 +31,13 @@ def table_names(
 
 def kept_names(deployed: Mapping[str, str], earlier: Mapping[str, str], corrected: Mapping[str, str]) -> list[str]:
     """Describe the deployed tables that fit the earlier reading, and that the corrected one would replace or delete."""
-    return [
-        f"{name} instead of {corrected[key]}" if corrected.get(key) else name
-        for key, name in deployed.items()
-        if earlier.get(key) in (name, "") and corrected.get(key) not in (name, earlier[key])
-    ]
+    descriptions = []
+    for logical_id, name in deployed.items():
+        earlier_name = earlier.get(logical_id)
+        corrected_name = corrected.get(logical_id)
+        if earlier_name in (name, "") and corrected_name not in (name, earlier_name):
+            descriptions.append(f"{name} instead of {corrected_name}" if corrected_name else name)
+    return descriptions
 
 
 def keeps_all(deployed: Mapping[str, str], names: Mapping[str, str]) -> bool:

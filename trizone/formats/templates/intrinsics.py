@@ -1,4 +1,8 @@
-"""Evaluates intrinsic functions and conditions on demand, after CloudFormation's template reference."""
+"""Evaluates intrinsic functions and conditions on demand, as CloudFormation's template reference defines them.
+
+A result is None for AWS::NoValue, and `PENDING` if it needs a resource that is yet to be deployed. A value that only
+AWS has raises UnknownValueError, unless the user gave a stand-in: a parameter with that value's name.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,8 @@ class SpecialValue(enum.Enum):
 
 
 PENDING: Final = SpecialValue.PENDING
-UNRESOLVED: Final = "Fn::TrizoneUnresolved"  # [stand-in's name, source]: what a loader could not find
+UNRESOLVED: Final = "Fn::TrizoneUnresolved"
+"""The function that a loader puts in place of a value that it could not find. It takes [stand-in's name, reason]."""
 SUBSTITUTION: Final = re.compile(r"\$\{([^${}]*)\}")
 MAX_NESTING: Final = 100
 
@@ -36,14 +41,14 @@ _DYNAMIC: Final = re.compile(r"\{\{resolve:(ssm|ssm-secure|secretsmanager):([^{}
 
 
 def has_pending(value: object) -> bool:
-    """Whether any part of the value is known only after deployment."""
+    """Return whether any part of the value is known only after deployment."""
     if isinstance(value, dict | list):
         return any(map(has_pending, value.values() if isinstance(value, dict) else value))
     return value is PENDING
 
 
 def function_of(value: object) -> str:
-    """The name of the intrinsic function that the value calls, if any."""
+    """Return the name of the intrinsic function that the value calls, or "" if it is no call."""
     if isinstance(value, dict) and len(value) == 1:
         (name,) = value
         if name == "Ref" or name.startswith("Fn::"):
@@ -52,7 +57,7 @@ def function_of(value: object) -> str:
 
 
 class TemplateNames(Protocol):
-    """What names in a template stand for. None is `AWS::NoValue`."""
+    """The resolver of a template's names, which `names.py` implements. None is `AWS::NoValue`."""
 
     def reference(self, name: str, path: TemplatePath) -> Any: ...
 
@@ -64,11 +69,12 @@ class TemplateNames(Protocol):
 
 
 class IntrinsicEvaluator:
-    """Gives the values of a template's expressions. Each step is charged to `work`."""
+    """The evaluator of one template's expressions. Each step is charged to `work`."""
 
     def __init__(self, template: Mapping[str, Any], names: TemplateNames, work: WorkAllowance) -> None:
-        self.template, self.work = template, work
-        self.secrets_read = 0
+        self.template = template
+        self.work = work
+        self.secrets_read = 0  # counts the uses of NoEcho parameters, whose values no error may show
         self._names = names
         self._conditions: dict[str, bool] = {}
         self._active: list[TemplatePath] = []
@@ -77,17 +83,23 @@ class IntrinsicEvaluator:
     def value(
         self, node: Any, path: TemplatePath, rescue: Callable[[UnknownValueError, TemplatePath], Any] | None = None
     ) -> Any:
-        """`rescue` is asked at each level above an unknown value. It gives a replacement, or raises the error."""
-        self.work.spend(path, 1, len(node) if isinstance(node, str) else 0)
+        """Evaluate the expression `node`, which is at `path` in the template. Raises TemplateError.
+
+        `rescue` is called at each level above an unknown value. It returns a replacement, or raises the error again.
+        """
+        self.work.spend(path, characters=len(node) if isinstance(node, str) else 0)
         self._depth += 1
-        name, secrets_read = function_of(node), self.secrets_read
+        name = function_of(node)
+        secrets_read = self.secrets_read
         try:
             if self._depth > MAX_NESTING:
                 raise TemplateLimitError(f"References are nested more than {MAX_NESTING} levels deep.", path[:6])
             if name == "Fn::If":
                 return self._if(node[name], (*path, name), rescue)
             plain = self._call(name, node[name], (*path, name)) if name else self._plain(node, path, rescue)
-            return self._dynamic(plain, path) if isinstance(plain, str) and "Fn::Join" not in path else plain
+            if isinstance(plain, str) and "Fn::Join" not in path:  # a dynamic reference may span the joined parts
+                return self._dynamic(plain, path)
+            return plain
         except UnknownValueError as error:
             if self.secrets_read > secrets_read and _is_own_name(error, name, path):
                 error = UnknownValueError("", "The name ****, made from a NoEcho value, is not known", path)
@@ -98,12 +110,14 @@ class IntrinsicEvaluator:
             self._depth -= 1
 
     def text(self, node: Any, path: TemplatePath) -> str:
-        """A string that must be known before anything is deployed."""
-        if (value := self._scalar(self.value(node, path), path)) is PENDING:
+        """Evaluate a string that must be known before anything is deployed."""
+        value = self._scalar(self.value(node, path), path)
+        if value is PENDING:
             raise TemplateError("This value cannot depend on a resource.", path)
         return str(value)
 
     def condition(self, name: Any, path: TemplatePath) -> bool:
+        """Evaluate an entry of `Conditions`, and cache the result."""
         conditions = members(self.template.get("Conditions"))
         if not isinstance(name, str) or name not in conditions:
             self.work.spend(path, 1, len(str(name)))
@@ -115,7 +129,7 @@ class IntrinsicEvaluator:
 
     @contextmanager
     def visiting(self, path: TemplatePath) -> Iterator[None]:
-        """Refuses a definition that needs itself."""
+        """Track the evaluation of the definition at `path`. Raises TemplateError if the definition needs itself."""
         if path in self._active:
             circle = ", ".join(str(each[1]) for each in self._active[self._active.index(path) :])
             raise TemplateError(f"Circular dependency between {str(path[0]).lower()}: [{circle}]", path)
@@ -128,17 +142,24 @@ class IntrinsicEvaluator:
             self._active.pop()
 
     def _plain(self, node: Any, path: TemplatePath, rescue: Any) -> Any:
+        """Evaluate the members of a node that is no function call, and drop those without a value."""
         if isinstance(node, list):
-            kept = [it for at, each in enumerate(node) if (it := self.value(each, (*path, at), rescue)) is not None]
-            return kept if kept or not node or rescue is None else None
+            elements = [self.value(each, (*path, at), rescue) for at, each in enumerate(node)]
+            kept = [each for each in elements if each is not None]
+            if node and not kept and rescue is not None:
+                return None  # a property that has lost all its elements is dropped too
+            return kept
         if not isinstance(node, dict):
             return node
-        self.work.spend(path, 0, sum(map(len, node)))
+        self.work.spend(path, steps=0, characters=sum(map(len, node)))
         if "Fn::Transform" in node:
-            self._call("Fn::Transform", None, path)
-        return {key: it for key, each in node.items() if (it := self.value(each, (*path, key), rescue)) is not None}
+            self._call("Fn::Transform", None, path)  # raises UnknownValueError
+        values = {key: self.value(each, (*path, key), rescue) for key, each in node.items()}
+        return {key: each for key, each in values.items() if each is not None}
 
     def _dynamic(self, text: str, path: TemplatePath) -> str:
+        """Replace each dynamic reference, such as {{resolve:ssm:name}}, with its stand-in."""
+
         def replace(match: re.Match[str]) -> str:
             return self._names.stand_in(match[2], f"{match[0]} is kept in AWS", path)
 
@@ -176,6 +197,7 @@ class IntrinsicEvaluator:
         raise UnknownValueError("", f"{name} is not a function that is known here", path)
 
     def _compute(self, name: str, value: Any, path: TemplatePath) -> Any:
+        """Apply a function to its evaluated argument."""
         match name, value:
             case "Fn::Join", [str(delimiter), list(items)]:
                 self.work.spend(path, len(items), len(delimiter) * len(items))
@@ -191,12 +213,16 @@ class IntrinsicEvaluator:
         raise TemplateError(f"{name} takes {wanted}.", path)
 
     def _scalar(self, value: Any, path: TemplatePath) -> Any:
-        if value is None or isinstance(value, dict | list):
-            kind = "nothing" if value is None else "a list" if isinstance(value, list) else "a mapping"
+        """Convert an evaluated scalar to text. `PENDING` stays as it is."""
+        if value is None:
+            raise TemplateError("A string is needed here, but the value is nothing.", path)
+        if isinstance(value, dict | list):
+            kind = "a list" if isinstance(value, list) else "a mapping"
             raise TemplateError(f"A string is needed here, but the value is {kind}.", path)
         if value is PENDING:
             return value
-        self.work.spend(path, 0, len(text := as_text(value)))
+        text = as_text(value)
+        self.work.spend(path, steps=0, characters=len(text))
         return text
 
     def _if(self, argument: Any, path: TemplatePath, rescue: Any) -> Any:
@@ -212,23 +238,22 @@ class IntrinsicEvaluator:
         return self._names.attribute(logical_id, attribute, path)
 
     def _substitute(self, argument: Any, path: TemplatePath) -> Any:
+        """Evaluate Fn::Sub."""
         match argument:
             case str(text) | [str(text)]:
                 variables: dict[str, Any] = {}
             case [str(text), dict(variables)]:
                 pass
-            case _ if (
-                function_of(unresolved := argument[0] if isinstance(argument, list) and argument else argument)
-                == UNRESOLVED
-            ):
-                return self.value(unresolved, path)
             case _:
+                first = argument[0] if isinstance(argument, list) and argument else argument
+                if function_of(first) == UNRESOLVED:
+                    return self.value(first, path)
                 raise TemplateError("Fn::Sub takes a string, or a string and a mapping of variables.", path)
-        parts: list[Any] = SUBSTITUTION.split(text)
+        parts: list[Any] = SUBSTITUTION.split(text)  # literal text and names, in turn
         self.work.spend(path, len(parts), len(text))
         for at in range(1, len(parts), 2):
             name = parts[at].strip()
-            if name.startswith("!"):
+            if name.startswith("!"):  # ${!Name} is the literal text ${Name}
                 value = f"${{{parts[at].replace('!', '', 1)}}}"
             elif name in variables:
                 value = self.value(variables[name], (*path, 1, name))
@@ -238,25 +263,30 @@ class IntrinsicEvaluator:
         return PENDING if PENDING in parts else "".join(parts)
 
     def _select(self, argument: Any, path: TemplatePath) -> Any:
-        """Of a written list, only the chosen item is evaluated."""
+        """Evaluate Fn::Select. In a literal list, only the chosen item is evaluated."""
         index, items = _arguments(argument, 2, "an index and a list", path)
-        index, written = self.text(index, (*path, 0)), isinstance(items, list)
-        if not written and (items := self.value(items, (*path, 1))) is PENDING:
+        index = self.text(index, (*path, 0))
+        is_literal = isinstance(items, list)
+        if not is_literal:
+            items = self.value(items, (*path, 1))
+        if items is PENDING:
             return PENDING
         if not isinstance(items, list) or not re.fullmatch("[0-9]{1,9}", index):
             raise TemplateError("Fn::Select takes an index and a list.", path)
-        if int(index) >= len(items):
+        at = int(index)
+        if at >= len(items):
             raise TemplateError(f"Fn::Select cannot select nonexistent value at index {index}.", path)
-        return self.value(items[int(index)], (*path, 1, int(index))) if written else items[int(index)]
+        return self.value(items[at], (*path, 1, at)) if is_literal else items[at]
 
     def _find(self, argument: Any, path: TemplatePath) -> Any:
+        """Evaluate Fn::FindInMap."""
         has_default = isinstance(argument, list) and len(argument) == 4 and "DefaultValue" in members(argument[3])
         keys = _arguments(argument[:3] if has_default else argument, 3, "a mapping's name and two keys", path)
         keys = [self.text(each, (*path, at)) for at, each in enumerate(keys)]
         found = self.template.get("Mappings")
         for key in keys:
             if key not in members(found) and {"Fn::Transform", UNRESOLVED} & members(found).keys():
-                self.value(found, path)
+                self.value(found, path)  # raises the reason why this part of the mapping is unknown
             found = members(found).get(key)
         if found is not None:
             with self.visiting(("Mappings", *keys)):
@@ -267,14 +297,17 @@ class IntrinsicEvaluator:
         return self._names.stand_in(name, f"Template error: Unable to get mapping for {name}", path)
 
     def _truth(self, node: Any, path: TemplatePath) -> bool:
+        """Evaluate a condition's expression."""
         if isinstance(node, dict) and list(node) == ["Condition"]:
             self.work.spend(path)
             return self.condition(node["Condition"], path)
-        if (text := self.text(node, path).lower()) not in ("true", "false"):
+        text = self.text(node, path).lower()
+        if text not in ("true", "false"):
             raise TemplateError("A condition must be true or false.", path)
         return text == "true"
 
     def _logic(self, name: str, argument: Any, path: TemplatePath) -> bool:
+        """Evaluate Fn::Equals, Fn::Not, Fn::And or Fn::Or."""
         if name == "Fn::Equals":
             _arguments(argument, 2, "two values", path)
             left, right = (self.value(each, (*path, at)) for at, each in enumerate(argument))
@@ -285,7 +318,8 @@ class IntrinsicEvaluator:
             return not self._truth(_arguments(argument, 1, "one condition", path)[0], (*path, 0))
         if not isinstance(argument, list) or not argument:
             raise TemplateError(f"{name} takes a list of conditions.", path)
-        decisive, unknown = name == "Fn::Or", None
+        decisive = name == "Fn::Or"  # one operand with this value decides the result
+        unknown: UnknownValueError | None = None
         for at, each in enumerate(argument):
             try:
                 if self._truth(each, (*path, at)) == decisive:
@@ -298,7 +332,7 @@ class IntrinsicEvaluator:
 
 
 def _is_own_name(error: UnknownValueError, function: str, path: TemplatePath) -> bool:
-    """Whether the call at `path` computed the name that is unknown. Those in a Fn::Sub are written out."""
+    """Return whether the call at `path` computed the name that is unknown. Those in a Fn::Sub are written out."""
     return error.path == path or (function != "Fn::Sub" and error.path == (*path, function))
 
 

@@ -1,4 +1,7 @@
-"""The types of resources that mean something here, and the marks that loading leaves on them."""
+"""The CloudFormation resource types that Trizone knows. It deploys the `SUPPORTED` ones, and skips the rest.
+
+Also defines the marks: the `trizone:` keys that loading adds to a resource's Metadata, to record where it came from.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ AMPLIFY_TABLES: Final = ("Custom::AmplifyDynamoDBTable", "Custom::ImportedAmplif
 ALL_TABLES: Final = (TABLE, GLOBAL_TABLE, SIMPLE_TABLE, *AMPLIFY_TABLES)
 PIPE: Final = "AWS::Pipes::Pipe"
 REPLICA_PROVIDER: Final = "dynamodbReplicaProvider"
-"""In the logical id of CDK's nested stack for the type REPLICA. It has only functions."""
+"""A part of the logical id of CDK's nested stack for the type REPLICA. It has only functions."""
 DATA_SUFFIXES: Final = (".yml", ".yaml", ".json", ".template")
 
 PATH: Final = "trizone:path"
@@ -36,7 +39,7 @@ PATH: Final = "trizone:path"
 FOLDER: Final = "trizone:folder"
 """In the Metadata of a nested resource: its template's folder, from that of the top template."""
 WRITTEN_TYPE: Final = "trizone:type"
-"""In the Metadata of one of Amplify's tables."""
+"""In the Metadata of one of Amplify's tables: its type before it was converted to a plain table."""
 UNREAD: Final = "trizone:unread"
 """In the Metadata of a nested stack: why it was not read, or "" if the user does without it."""
 
@@ -74,6 +77,10 @@ def touches_tables(resource: dict[str, Any]) -> bool:
 
 @lru_cache(maxsize=256)
 def misspelt(kind: str) -> str | None:
-    """The type that an unsupported one stands for. Skipped, a misspelt table would be deleted by an update."""
+    """Return the known type of which `kind` is a misspelling, or None.
+
+    If a misspelt table were merely skipped, an update would delete it.
+    """
     text = kind.lower().strip(" .")
-    return _SPELLINGS.get(next(iter(get_close_matches(text, _TABLES, 1, 0.9)), text))
+    similar = get_close_matches(text, _TABLES, n=1, cutoff=0.9)
+    return _SPELLINGS.get(similar[0] if similar else text)

@@ -1,4 +1,8 @@
-"""What the names in a template stand for: parameters, resources, exports and stand-ins."""
+"""Resolves the names in a template's Ref, Fn::GetAtt and Fn::ImportValue, for the evaluator in `intrinsics.py`.
+
+A name belongs to a parameter, a resource or an export. Trizone skips most types of resources, so their values are
+unknown. The user can supply such a value as a stand-in: a parameter with its name, such as `Queue.Arn`.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +19,11 @@ from trizone.formats.templates.intrinsics import PENDING, IntrinsicEvaluator
 from trizone.formats.templates.parameters import declared_parameters
 
 Deployed: TypeAlias = Callable[[str, str], Any]
+"""A function from a logical id and an attribute (or "Ref") to the deployed resource's value, or None."""
 Exports: TypeAlias = Callable[[str], str | None]
+"""A function from an export's name to its value, or None."""
 MAX_FUNCTION_NAME: Final = 64
+_MAX_ROLE_NAME: Final = 64
 
 
 class StackScope(NamedTuple):
@@ -28,7 +35,9 @@ class StackScope(NamedTuple):
     stack_id: str = ""
 
     def arn(self, service: str, resource: str) -> str:
-        return f"arn:aws:{service}:{'' if service == 'iam' else self.region}:{self.account_id}:{resource}"
+        """Return an ARN in the stack's account and region."""
+        region = "" if service == "iam" else self.region
+        return f"arn:aws:{service}:{region}:{self.account_id}:{resource}"
 
 
 class LocalTable(NamedTuple):
@@ -47,12 +56,16 @@ LocalTables: TypeAlias = Callable[[str], LocalTable | None]
 
 
 def all_pending(_logical_id: str, _attribute: str) -> Any:
-    """The values of resources before any is deployed."""
+    """Return `PENDING` for every value. This is the `Deployed` to use before a deployment."""
     return PENDING
 
 
 class StackNames:
-    """`supported` says whether a resource is deployed, and so whether `deployed` has its values."""
+    """The values of one template's names. The methods raise TemplateError, or its subclass UnknownValueError.
+
+    `given` has the user's parameters. `supported` says whether a resource is deployed, and so whether `deployed` has
+    its values.
+    """
 
     def __init__(
         self,
@@ -62,15 +75,17 @@ class StackNames:
         exports: Exports,
         supported: Callable[[str], bool],
     ) -> None:
-        self.scope, self.given = scope, given
+        self.scope = scope
+        self.given = given
         self.declared = declared_parameters(document)
         self.evaluator = IntrinsicEvaluator(document.data, self, WorkAllowance())
         self.deployed: Deployed = all_pending
-        self.stood_in: set[str] = set()
-        self.imports: set[str] = set()
+        self.stood_in: set[str] = set()  # the parameters that were used as stand-ins
+        self.imports: set[str] = set()  # the exports of other stacks that were used
         self.placeholders: dict[TemplatePath, str] = {}  # a warning for each place at which one was used
         self.foreign_tables: dict[str, tuple[str, LocalTable]] = {}  # with their names, by logical id
-        self.exports, self._supported = exports, supported
+        self.exports = exports
+        self._supported = supported
         self._nested_exports: dict[str, str] | None = None
         self._values: dict[str, Any] = {}
         self._pseudo: dict[str, Any] = {
@@ -89,17 +104,20 @@ class StackNames:
         return members(self.evaluator.template.get("Resources"))
 
     def reference(self, name: str, path: TemplatePath) -> Any:
+        """Return the value of a Ref."""
         if name in self._pseudo:
             return self._pseudo[name]
         if name in self.declared:
             value = self._parameter(name, path)
-            self.evaluator.secrets_read += self.declared[name].no_echo
+            if self.declared[name].no_echo:
+                self.evaluator.secrets_read += 1
             self.evaluator.work.spend(path, len(value) if isinstance(value, list) else 0, len(str(value)))
             return value
         logical_id, _, part = name.partition(".")  # SAM has Function.Alias
         return self.attribute(logical_id, part or "Ref", path)
 
     def attribute(self, logical_id: str, attribute: str, path: TemplatePath) -> Any:
+        """Return the value of Fn::GetAtt, or of a Ref to a resource if `attribute` is "Ref"."""
         name = logical_id if attribute == "Ref" else f"{logical_id}.{attribute}"
         if name not in self.given and (role := self._role(logical_id, attribute, path)):
             self.placeholders[path] = f"The placeholder {role} is used for {name}, because roles are skipped."
@@ -109,7 +127,8 @@ class StackNames:
         if not self.exists(logical_id):
             raise TemplateError(f"The resource {logical_id} does not exist, because its condition is false.", path)
         origin = kinds.origin(self.resources[logical_id])
-        attribute = amplify.ATTRIBUTES.get(attribute, attribute) if kinds.WRITTEN_TYPE in origin else attribute
+        if kinds.WRITTEN_TYPE in origin:  # one of Amplify's tables
+            attribute = amplify.ATTRIBUTES.get(attribute, attribute)
         if self._supported(logical_id) and not (origin and name in self.given):
             if (value := self.deployed(logical_id, attribute)) is None:
                 hint = "; give the table a StreamSpecification" if attribute == "StreamArn" else ""
@@ -125,6 +144,7 @@ class StackNames:
         return self.stand_in(name, f"{name} comes from a skipped resource ({kind})", path)
 
     def imported(self, name: str, path: TemplatePath) -> Any:
+        """Return the value of Fn::ImportValue. A stand-in wins over other stacks, and those over nested stacks."""
         if name not in self.given and (value := self.exports(name)) is not None:
             self.imports.add(name)
             return value
@@ -136,28 +156,33 @@ class StackNames:
     def nested_export(self, name: str) -> str:
         """Return the key of the output by which a nested stack gives this import, or ""."""
         if self._nested_exports is None:
-            self._nested_exports = found = {}
+            self._nested_exports = found = {}  # set first, because an export's name may itself have an import
             for key, output in members(self.evaluator.template.get("Outputs")).items():
                 if kinds.PATH in members(output) and "Value" in output:
                     with suppress(UnknownValueError):
-                        if self.evaluator.condition(output["Condition"], ()) if "Condition" in output else True:
+                        if "Condition" not in output or self.evaluator.condition(output["Condition"], ()):
                             path = ("Outputs", key, "Export")
-                            found[str(members(self.evaluator.value(output.get("Export"), path)).get("Name"))] = key
-        return "" if name in self.given or self.exports(name) is not None else self._nested_exports.get(name, "")
+                            export = members(self.evaluator.value(output.get("Export"), path))
+                            found[str(export.get("Name"))] = key
+        if name in self.given or self.exports(name) is not None:
+            return ""
+        return self._nested_exports.get(name, "")
 
     def stand_in(self, name: str, source: str, path: TemplatePath) -> str:
+        """Return the user's parameter for an unknown value. If there is none, the error's message has `source`."""
         if name not in self.given:
             raise UnknownValueError(name, source, path)
         self.stood_in.add(name)
-        self.evaluator.work.spend(path, 0, len(self.given[name]))
+        self.evaluator.work.spend(path, steps=0, characters=len(self.given[name]))
         return self.given[name]
 
     def exists(self, logical_id: str) -> bool:
+        """Return whether the resource has no condition, or a true one."""
         condition = members(self.resources[logical_id]).get("Condition")
         return condition is None or self.evaluator.condition(condition, ("Resources", logical_id, "Condition"))
 
     def member(self, logical_id: str, name: str) -> Any:
-        """One property of any resource, or None."""
+        """Evaluate one property of any resource. Return None if it is absent."""
         node = members(members(self.resources[logical_id]).get("Properties")).get(name)
         return self.evaluator.value(node, ("Resources", logical_id, "Properties", name))
 
@@ -169,8 +194,10 @@ class StackNames:
             is_role = members(self.resources[logical_id]).get("Type") == "AWS::IAM::Role" and self.exists(logical_id)
         else:  # SAM and Serverless make the roles of functions
             is_role = logical_id.endswith("Role") or logical_id == "IamRoleLambdaExecution"
-        name = re.sub("[^A-Za-z0-9_-]", "-", logical_id)[:64]
-        return "" if not is_role else name if attribute == "Ref" else self.scope.arn("iam", f"role/{name}")
+        if not is_role:
+            return ""
+        name = re.sub("[^A-Za-z0-9_-]", "-", logical_id)[:_MAX_ROLE_NAME]
+        return name if attribute == "Ref" else self.scope.arn("iam", f"role/{name}")
 
     def _parameter(self, name: str, path: TemplatePath) -> Any:
         if name not in self._values:
@@ -192,7 +219,10 @@ class StackNames:
         return values.get(attribute) if table.dependents.intersection(path[1:2]) else None
 
     def _of_function(self, logical_id: str, kind: str, attribute: str) -> Any:
-        """Functions are not deployed, but triggers need their names. Every version is 1."""
+        """Return an attribute of a Lambda function, alias or version, or None.
+
+        Functions are not deployed, but triggers need their names. Every version is 1.
+        """
         name = self.member(logical_id, "FunctionName")
         if name is PENDING:
             return PENDING
@@ -206,7 +236,9 @@ class StackNames:
         return {"Ref": name, "Arn": arn, "Version": f"{arn}:1"}.get(attribute)
 
     def _generated_name(self, logical_id: str) -> str:
+        """Return a name for a function that has none. A long name is cut, and ends with a hash."""
         name = re.sub("[^A-Za-z0-9_-]", "-", f"{self.scope.name}-{logical_id}")
         if len(name) <= MAX_FUNCTION_NAME:
             return name
-        return f"{name[: MAX_FUNCTION_NAME - 9]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+        suffix = "-" + hashlib.sha256(name.encode()).hexdigest()[:8]
+        return name[: MAX_FUNCTION_NAME - len(suffix)] + suffix

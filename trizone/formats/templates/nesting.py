@@ -2,6 +2,9 @@
 
 A child's resources, conditions and mappings get names that begin with its own. Its parameters become the expressions
 that its parent passes, and references to its outputs become their expressions. Nothing is evaluated here.
+
+Each template is a `_Level`, which copies its sections into the shared `_Joined`. Throughout, `given` has the user's
+parameters, and `bound` has the variables of the enclosing Fn::ForEach loops, which must not be renamed.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ class NestedFile(NamedTuple):
 
 
 class UnreadError(Exception):
-    """Why a nested stack's template is not at hand, as a sentence."""
+    """A nested stack's template is not available. The message is a sentence, or empty if the user does without it."""
 
 
 Reader: TypeAlias = Callable[[str, dict[str, Any], str | None], NestedFile]
@@ -66,21 +69,26 @@ class _Joined:
     """The template that is being built, and what its levels share."""
 
     def __init__(self, top: TemplateDocument, read: Reader, given: Mapping[str, str]) -> None:
-        self.read, self.given, self.work = read, given, WorkAllowance(4 * MAX_STEPS)
+        self.read = read
+        self.given = given
+        self.work = WorkAllowance(4 * MAX_STEPS)
         self._top = top.data
         self.sections = {name: LinedDict() for name in ("Resources", "Conditions", "Mappings", "Outputs")}
         self.sections["Parameters"] = LinedDict(members(top.data.get("Parameters")))
-        self.transforms, self.warnings = dict.fromkeys(transforms(top)), dict.fromkeys(top.warnings)
-        self.taken = {*self.sections["Parameters"], *members(top.data.get("Resources"))}
-        self.used: set[str] = set()
-        self.only_listed: list[str] = []
-        self.referred: set[str] = set()
+        self.transforms = dict.fromkeys(transforms(top))
+        self.warnings = dict.fromkeys(top.warnings)
+        self.taken = {*self.sections["Parameters"], *members(top.data.get("Resources"))}  # the logical ids in use
+        self.used: set[str] = set()  # the user's parameters that chose a nested stack's file
+        self.only_listed: list[str] = []  # the nested resources that are kept only to be reported as skipped
+        self.referred: set[str] = set()  # the logical ids that an expression refers to
         self.stacks = 0
 
     def result(self) -> LinedDict:
-        for name in self.only_listed if len(self.sections["Resources"]) > MAX_LISTED else ():
-            if name not in self.referred:
-                del self.sections["Resources"][name]
+        """Return the joined template."""
+        if len(self.sections["Resources"]) > MAX_LISTED:
+            for name in self.only_listed:
+                if name not in self.referred:
+                    del self.sections["Resources"][name]
         data = LinedDict(self._top)
         data.update({name: section for name, section in self.sections.items() if section})
         if self.transforms:
@@ -92,13 +100,16 @@ class _Level:
     """One template, which rewrites its expressions for the joined one. The top level keeps all its names."""
 
     def __init__(self, whole: _Joined, file: NestedFile, parent: _Level | None = None, name: str = "") -> None:
-        self._whole, self._file, self._parent, self._name = whole, file, parent, name
+        self._whole = whole
+        self._file = file
+        self._parent = parent
+        self._name = name  # this stack's logical id in its parent
         self._data = members(file.document.data)
         self._resources = members(self._data.get("Resources"))
         self._declared = members(self._data.get("Parameters"))
         self._children: dict[str, _Level] = {}
-        self._unread: dict[str, str] = {}
-        self._resolving: set[str] = set()
+        self._unread: dict[str, str] = {}  # the reason for each child that could not be read
+        self._resolving: set[str] = set()  # the outputs that are being rewritten, to detect cycles
         self._above: tuple[_Level, ...] = (*parent._above, parent) if parent else ()
         self._path: str = f"{parent._path}{name}/" if parent else ""
         self._prefix: str = kinds.nested_prefix(parent._ids[name]) if parent else ""
@@ -117,7 +128,10 @@ class _Level:
             child.open_children()
 
     def add_resources(self, conditions: list[str], stacks: list[dict[str, Any]]) -> None:
-        """Add this level and those below. `stacks` are the resources that hold it, and `conditions` are theirs."""
+        """Add this level and those below to the joined template.
+
+        `conditions` are those of the enclosing stacks. `stacks` has what resources inherit from each, innermost first.
+        """
         sections = self._whole.sections
 
         def copy(_name: str, node: Any, bound: frozenset[str]) -> Any:
@@ -154,15 +168,22 @@ class _Level:
             child.add_resources(inner, [inherited, *stacks])
 
     def _read(self, name: str) -> NestedFile:
-        whole, logical_id = self._whole, self._ids[name]
-        if (chosen := whole.given.get(logical_id)) == "" or (chosen or "").lower().endswith(kinds.DATA_SUFFIXES):
+        """Read a child's template. Raises UnreadError and TemplateError.
+
+        A parameter that is named after the child chooses its file, or skips the child if it is empty.
+        """
+        whole = self._whole
+        logical_id = self._ids[name]
+        chosen = whole.given.get(logical_id)
+        if chosen == "" or (chosen or "").lower().endswith(kinds.DATA_SUFFIXES):
             whole.used.add(logical_id)
         else:
-            chosen = None  # at most a stand-in for its Ref
+            chosen = None  # any other value is meant for a Ref to the child
         if chosen == "":
             raise UnreadError("")
         file = whole.read(self._file.name, self._resources[name], chosen)
-        if file.name in (chain := [each._file.name for each in (*self._above, self)]):
+        chain = [each._file.name for each in (*self._above, self)]
+        if file.name in chain:
             raise self._error(f"The nested stacks form a circle: {', '.join((*chain, file.name))}.", "Resources", name)
         whole.stacks += 1
         if len(chain) > MAX_LEVELS or whole.stacks > MAX_STACKS:
@@ -171,7 +192,8 @@ class _Level:
         macros = foreign_transforms(file.document)
         for key, each in members(file.document.data["Resources"]).items():
             if key == "Fn::Transform" or function_of(each) == "Fn::Transform":
-                macros.append(str(members(each if key == "Fn::Transform" else each["Fn::Transform"]).get("Name")))
+                call = each if key == "Fn::Transform" else each["Fn::Transform"]
+                macros.append(str(members(call).get("Name")))
         if macro := next((each for each in macros if whole.given.get(each) != ""), None):
             raise UnreadError(f"Its transform {macro} is not run; to do without, give the parameter {macro} no value.")
         whole.transforms |= dict.fromkeys((*transforms(file.document), *macros))
@@ -182,7 +204,9 @@ class _Level:
         return self._file.document.locate(TemplateError(reason, path))
 
     def _new_id(self, name: str) -> str:
-        if (wanted := self._prefix + name) in self._whole.taken:
+        """Reserve a joined name for a resource. If the prefixed name is taken, append a hash."""
+        wanted = self._prefix + name
+        if wanted in self._whole.taken:
             wanted += hashlib.sha256((self._path + name).encode()).hexdigest()[:8].upper()
         self._whole.taken.add(wanted)
         return wanted
@@ -205,17 +229,20 @@ class _Level:
         bound: frozenset[str],
         places: dict[str, Any] | None = None,
     ) -> None:
-        """Copy the members of a section under their joined names. `bound` are the variables of the loops around."""
+        """Copy the members of a section under their joined names. Their lines come from `places`, if it is given."""
         for key, node in written.items():
             place = place_of(places or written, key)
             if key.startswith(LOOP) and _is_loop(node):
-                self._put_all(fragment := LinedDict(), node[2], rename, convert, bound | {node[0]})
-                loop = [node[0], self._rewritten(node[1], bound), fragment]
+                variable, collection, body = node
+                fragment = LinedDict()
+                self._put_all(fragment, body, rename, convert, bound | {variable})
+                loop = [variable, self._rewritten(collection, bound), fragment]
                 target.put(LOOP + self._scoped(key.removeprefix(LOOP)), loop, place)
             elif not self._parent or "Fn::Transform" not in (key, function_of(node)):
                 target.put(rename(key), convert(key, node, bound), place)
 
     def _resource(self, node: Any, bound: frozenset[str], conditions: list[str], stacks: list[dict[str, Any]]) -> Any:
+        """Return a resource's joined form, with the conditions, dependencies, tags and policy that it inherits."""
         if not isinstance(node, dict):
             return node
         resource = LinedDict(node)
@@ -227,7 +254,9 @@ class _Level:
             resource["Properties"].pop("Policies", None)
         elif self._parent:
             resource = LinedDict({key: node[key] for key in ("Type", "Condition") if key in node})
-        own = [self._scoped(str(resource.pop("Condition")))] if self._parent and "Condition" in resource else []
+        own = []
+        if self._parent and "Condition" in resource:
+            own.append(self._scoped(str(resource.pop("Condition"))))
         resource = self._rewritten(resource, bound)
         if conditions or own:
             resource["Condition"] = self._all_of([*conditions, *own])
@@ -235,14 +264,17 @@ class _Level:
             inherited = [name for stack in stacks for name in stack["DependsOn"]]
             resource["DependsOn"] = [*self._dependencies(node), *inherited]
             self._whole.work.spend((), len(resource["DependsOn"]))
-        for stack in stacks if _is_needed(node) else ():
-            self._whole.work.spend((), 0, len(str(stack["Tags"])) + len(str(stack["DeletionPolicy"])))
+        if not _is_needed(node):
+            return resource
+        for stack in stacks:
+            self._whole.work.spend((), steps=0, characters=len(str(stack["Tags"])) + len(str(stack["DeletionPolicy"])))
             add_tags(resource, stack["Tags"])
             if stack["DeletionPolicy"] not in (None, "Delete") and resource.get("DeletionPolicy") != "Retain":
                 resource["DeletionPolicy"] = stack["DeletionPolicy"]
         return resource
 
     def _all_of(self, conditions: list[str]) -> str:
+        """Return the name of a condition that holds if all of these do. Define it if there are several."""
         name = " and ".join(conditions)
         if len(conditions) > 1:
             self._whole.sections["Conditions"][name] = {"Fn::And": [{"Condition": each} for each in conditions]}
@@ -259,6 +291,7 @@ class _Level:
         return found
 
     def _tables(self) -> Iterator[str]:
+        """Yield the joined names of the tables and replicas in this level and below."""
         for name, resource in self._resources.items():
             self._whole.work.spend(())
             if name in self._children:
@@ -268,7 +301,8 @@ class _Level:
 
     def _add_outputs(self, conditions: list[str]) -> None:
         """Add the top level's outputs, and the others' exports."""
-        written, outputs = members(self._data.get("Outputs")), self._whole.sections["Outputs"]
+        written = members(self._data.get("Outputs"))
+        outputs = self._whole.sections["Outputs"]
         if not self._parent:
             outputs.update(self._rewritten(written))
             outputs.places.update(getattr(written, "places", {}))
@@ -276,14 +310,16 @@ class _Level:
         for key, output in written.items():
             if "Export" in members(output):
                 kept = {name: self._rewritten(output.get(name)) for name in ("Value", "Export")}
-                if needed := [*conditions, *(self._scoped(str(each)) for each in listed(output.get("Condition")))]:
-                    kept["Condition"] = self._all_of(needed)
+                own = [self._scoped(str(each)) for each in listed(output.get("Condition"))]
+                if conditions or own:
+                    kept["Condition"] = self._all_of(conditions + own)
                 name = self._prefix + key
                 kept[kinds.PATH] = self._path + key
                 outputs.put(self._scoped(key) if name in outputs else name, kept, place_of(written, key))
 
     def _rewritten(self, node: Any, bound: frozenset[str] = frozenset()) -> Any:
-        self._whole.work.spend((), 1, len(node) if isinstance(node, str) else 0)
+        """Return a copy of an expression with its names in their joined form."""
+        self._whole.work.spend((), characters=len(node) if isinstance(node, str) else 0)
         if isinstance(node, list):
             items = LinedList()
             for at, each in enumerate(node):
@@ -291,11 +327,15 @@ class _Level:
             return items
         if not isinstance(node, dict):
             return node
-        if len(node) == 1 and (call := self._call(*next(iter(node.items())), bound)) is not None:
-            return call
+        if len(node) == 1:
+            ((function, argument),) = node.items()
+            call = self._call(function, argument, bound)
+            if call is not None:
+                return call
         result = LinedDict(node)
         for key, each in node.items():
-            result[key] = self._rewritten(each, bound | {each[0]} if key.startswith(LOOP) and _is_loop(each) else bound)
+            is_loop = key.startswith(LOOP) and _is_loop(each)
+            result[key] = self._rewritten(each, bound | {each[0]} if is_loop else bound)
         return result
 
     def _call(self, function: str, argument: Any, bound: frozenset[str]) -> Any:
@@ -315,12 +355,13 @@ class _Level:
                 rename = self._id if function in ("Ref", "Fn::GetAtt") else self._scoped
                 if isinstance(first, str):
                     joined: Any = rename(first)
-                else:
+                else:  # the name is computed, so it gets its prefix when it is evaluated
                     joined = {"Fn::Join": ["", [rename(""), self._rewritten(first, bound)]]}
                 return {function: [joined, *self._rewritten(rest, bound)] if rest else joined}
         return None
 
     def _reference(self, name: str) -> Any:
+        """Return the joined form of a Ref. That to a nested stack becomes a made-up stack ARN."""
         if self._parent and name == "AWS::StackName":
             return {"Fn::Sub": f"${{AWS::StackName}}-{self._prefix}"}
         if self._parent and name in self._declared:
@@ -336,16 +377,19 @@ class _Level:
         passed = members(members(parent._resources[self._name].get("Properties")).get("Parameters"))
         if function_of(passed):
             raise parent._error("The Parameters of a nested stack must be written out.", "Resources", self._name)
-        value, declaration = passed.get(name), LinedDict(members(self._declared[name]))
+        value = passed.get(name)
+        declaration = LinedDict(members(self._declared[name]))
         is_plain = not any(isinstance(each, dict) for each in listed(value))
         if is_plain and value is not None:
             declaration["Default"] = value
 
         def own() -> Any:
+            """Declare the parameter in the joined template, and return a Ref to it."""
             self._whole.sections["Parameters"].put(self._scoped(name), declaration, place_of(self._declared, name))
             return {"Ref": self._scoped(name)}
 
         def converted(node: Any) -> Any:
+            """Adapt the parent's expression: AWS::NoValue selects the default, and a list's string is split."""
             match node:
                 case {"Ref": "AWS::NoValue"}:
                     return own()
@@ -358,6 +402,7 @@ class _Level:
         return own() if is_own else converted(parent._rewritten(value))
 
     def _attribute(self, name: str) -> Any:
+        """Return the joined form of Fn::GetAtt for "Resource.Attribute". A child's output becomes its expression."""
         logical_id, _, attribute = name.partition(".")
         if self._id(name) not in self._whole.given:
             if logical_id in self._children and attribute.startswith("Outputs."):
@@ -373,6 +418,7 @@ class _Level:
         return {"Fn::GetAtt": self._id(name).split(".", 1)}
 
     def _output(self, key: str) -> Any:
+        """Return the joined expression of one of this level's outputs, or None if there is no such output."""
         if key in self._resolving:
             raise self._error(f"Circular dependency between nested stacks: {key} needs itself.", "Outputs", key)
         self._resolving.add(key)
@@ -381,9 +427,9 @@ class _Level:
         return value
 
     def _substitution(self, text: str, written: dict[str, Any], bound: frozenset[str]) -> Any:
-        """Keep the text, and define each name in it that now stands for something else."""
+        """Return the joined form of Fn::Sub: the same text, with a variable for each name whose meaning changes."""
         variables = {name: self._rewritten(each, bound) for name, each in written.items()}
-        self._whole.work.spend((), 0, len(text))
+        self._whole.work.spend((), steps=0, characters=len(text))
         for name in map(str.strip, SUBSTITUTION.findall(text)):
             if name not in variables and name not in bound and not name.startswith("!"):
                 value = self._attribute(name) if "." in name else self._reference(name)
@@ -395,10 +441,12 @@ class _Level:
 
 
 def _is_loop(node: Any) -> bool:
+    """Return whether a value has the form of Fn::ForEach's arguments: a variable, a collection and a body."""
     return isinstance(node, list) and len(node) == 3 and isinstance(node[0], str) and isinstance(node[2], dict)
 
 
 def _is_needed(resource: dict[str, Any]) -> bool:
+    """Return whether a nested resource's properties may matter to a table or trigger, and so must be kept."""
     kind = str(resource.get("Type")).lower()
     is_custom = kind.startswith(("custom::", "aws::cloudformation::customresource"))
     return any(part in kind for part in _NEEDED) or (is_custom and kinds.touches_tables(resource))

@@ -1,4 +1,4 @@
-"""A template's parameters: their declarations, types and constraints."""
+"""A CloudFormation template's parameters: their declarations, types and constraints."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import Any, Final
 from trizone.formats.templates.document import TemplateDocument, listed, members, number_or_text
 from trizone.formats.templates.errors import TemplateError, WorkAllowance
 
+# An AllowedPattern is not checked if it is longer, may take more comparisons, or has any of the syntax in `_UNCHECKED`.
 MAX_PATTERN: Final = 1_000
 MAX_COMPARISONS: Final = 20_000_000
 COMPARISONS_PER_STEP: Final = 5_000
@@ -19,7 +20,7 @@ _UNCHECKED: Final = re.compile(r"\)[*+{]|\(\?[^:=!]|\\[uUN]|\[\[|&&|\|\||--|~~")
 
 
 def as_text(value: object) -> str:
-    """CloudFormation's spelling of a scalar."""
+    """Return CloudFormation's spelling of a scalar."""
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
@@ -36,27 +37,33 @@ class TemplateParameter:
 
     @property
     def from_ssm(self) -> bool:
-        """Then the default is the name of the value in Parameter Store, not the value."""
+        """Whether the value comes from Parameter Store. The default is then its name there, not the value."""
         return self.type.startswith("AWS::SSM::Parameter::Value")
 
     def value(self, text: str, work: WorkAllowance) -> Any:
-        """What `Ref` gives. The messages are CloudFormation's, and never show the value."""
+        """Check `text` against the constraints, and return the value that `Ref` gives. Raises TemplateError.
+
+        The messages are CloudFormation's, and never show the value.
+        """
         is_list = "List" in self.type
         items = [each.strip() for each in text.split(",")] if is_list else [text]
-        for item in () if self.from_ssm else items:
-            if broken := self._broken_rule(item, work):
-                if own := self.declaration.get("ConstraintDescription"):
-                    broken = f"failed to satisfy constraint: {own}"
-                raise TemplateError(f"Parameter '{self.name}' {broken}", ("Parameters", self.name))
+        if not self.from_ssm:
+            for item in items:
+                if broken := self._broken_rule(item, work):
+                    if own := self.declaration.get("ConstraintDescription"):
+                        broken = f"failed to satisfy constraint: {own}"
+                    raise TemplateError(f"Parameter '{self.name}' {broken}", ("Parameters", self.name))
         values = [number_or_text(each) for each in items] if "Number" in self.type else items
         return values if is_list else values[0]
 
     def _broken_rule(self, text: str, work: WorkAllowance) -> str:
+        """Return the message for the first constraint that the text violates, or "" if there is none."""
         rules = self.declaration
         allowed = listed(rules.get("AllowedValues"))
         work.spend(("Parameters", self.name), 1 + len(allowed))
         if "Number" in self.type:
-            if math.isnan(number := _number(text)):
+            number = _number(text)
+            if math.isnan(number):
                 return "must be a number."
             if number < _number(rules.get("MinValue")):
                 return f"must be a number not less than {rules['MinValue']}"
@@ -68,16 +75,22 @@ class TemplateParameter:
             return f"must contain at most {rules['MaxLength']} characters"
         if allowed and text not in map(as_text, allowed):
             return f"must be one of AllowedValues: {', '.join(map(as_text, allowed[:20]))}"
-        if (pattern := rules.get("AllowedPattern")) and self._mismatches(as_text(pattern), text, work):
+        pattern = rules.get("AllowedPattern")
+        if pattern and self._mismatches(as_text(pattern), text, work):
             return f"must match pattern {pattern}"
         return ""
 
     def _mismatches(self, pattern: str, text: str, work: WorkAllowance) -> bool:
-        """`re` backtracks and cannot be interrupted, so it gets only patterns whose worst case is small."""
+        """Return whether the text is known not to match the pattern.
+
+        `re` backtracks and cannot be interrupted, so it gets only patterns whose worst case is small.
+        """
         if len(pattern) > MAX_PATTERN or not pattern.isascii() or _UNCHECKED.search(pattern):
             return False
         work.spend(("Parameters", self.name), len(pattern))
-        repeats, choices = (sum(map(pattern.count, signs)) for signs in ("*+{", "?|"))
+        repeats = sum(map(pattern.count, "*+{"))
+        choices = sum(map(pattern.count, "?|"))
+        # The worst case tries each way to divide the text among the repeats, with each combination of choices.
         comparisons = math.comb(len(text) + repeats, repeats) * 2**choices * len(pattern) * (len(text) + 1)
         if comparisons > MAX_COMPARISONS:
             return False
@@ -89,7 +102,7 @@ class TemplateParameter:
 
 
 def _number(value: object) -> float:
-    """NaN, which fails every comparison, for what is no number."""
+    """Parse a finite number. For anything else return NaN, which fails every comparison."""
     try:
         number = float(str(value))
     except ValueError:
@@ -98,7 +111,7 @@ def _number(value: object) -> float:
 
 
 def declared_parameters(document: TemplateDocument) -> dict[str, TemplateParameter]:
-    """By name, in the template's order."""
+    """Return the template's parameters by name, in the template's order."""
     found = {}
     for name, declaration in members(members(document.data).get("Parameters")).items():
         if name == "Fn::Transform":
@@ -106,10 +119,11 @@ def declared_parameters(document: TemplateDocument) -> dict[str, TemplateParamet
         if not isinstance(members(declaration).get("Type"), str):
             raise document.locate(TemplateError("Every parameter needs a Type.", ("Parameters", name)))
         default = declaration.get("Default")
+        has_default = default is not None and not isinstance(default, dict)
         found[name] = TemplateParameter(
             name,
             declaration["Type"],
-            None if default is None or isinstance(default, dict) else ",".join(map(as_text, listed(default))),
+            ",".join(map(as_text, listed(default))) if has_default else None,
             as_text(declaration.get("NoEcho")).lower() == "true",
             as_text(declaration.get("Description") or ""),
             declaration,

@@ -1,4 +1,8 @@
-"""The statements of resource policies in templates, some of which may have unknown values."""
+"""Inspects and prunes the resource policies of a template's tables.
+
+`stack.py` drops the parts of a policy whose values only AWS knows. That can leave a statement incomplete, and dropping
+part of a Deny grants more access than the template meant.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ from trizone.formats.templates.errors import TemplatePath
 
 
 def may_deny(resources: dict[str, Any], path: TemplatePath) -> bool:
-    """Return whether the part of a policy at this path of the template is, or may be, in a Deny or hold one."""
+    """Return whether the part of a policy at `path` may deny access, because it is not within an Allow statement."""
     node: Any = {"Resources": resources}
     for step in path:
         if "Effect" in members(node):
@@ -29,24 +33,32 @@ def without_emptied(node: Any) -> Any:
         return node
     kept = {name: without_emptied(each) for name, each in node.items() if name != "ResourcePolicy"}
     policy = members(node.get("ResourcePolicy"))
-    if isinstance(document := policy.get("PolicyDocument"), dict):
+    document = policy.get("PolicyDocument")
+    if isinstance(document, dict):
         statements = [each for each in listed(document.get("Statement")) if _is_whole(members(each))]
-        policy = policy | {"PolicyDocument": document | {"Statement": statements}} if statements else {}
-    return kept | ({"ResourcePolicy": policy} if policy else {})
+        if not statements:
+            return kept
+        policy = policy | {"PolicyDocument": document | {"Statement": statements}}
+    if policy:
+        kept["ResourcePolicy"] = policy
+    return kept
 
 
 def _is_whole(statement: dict[str, Any]) -> bool:
+    """Return whether a statement still has both a principal and a resource."""
     has_principal = statement.get("Principal") or "NotPrincipal" in statement
     return bool(has_principal and statement.keys() & {"Resource", "NotResource"})
 
 
 def denials(node: Any) -> Iterator[dict[str, Any]]:
     """Yield the Deny statements of all policies in these properties."""
+    text = members(node).get("PolicyDocument")
     if members(node).get("Effect") == "Deny":
         yield node
-    elif isinstance(text := members(node).get("PolicyDocument"), str):
+    elif isinstance(text, str):
         with suppress(ValueError, RecursionError):
             yield from denials(json.loads(text))
     elif isinstance(node, dict | list):
-        for each in node.values() if isinstance(node, dict) else node:
+        children = node.values() if isinstance(node, dict) else node
+        for each in children:
             yield from denials(each)

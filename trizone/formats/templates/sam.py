@@ -16,25 +16,31 @@ _INHERITED: Final = ("Condition", "DeletionPolicy", "UpdateReplacePolicy")
 
 
 def expand_sam(template: dict[str, Any], work: WorkAllowance) -> LinedDict:
-    """Functions keep their type, gain their `Globals` and lose their events. `Transform` need not be declared."""
+    """Return a copy of the template with a table for each simple table, and a mapping for each DynamoDB event.
+
+    Functions keep their type, gain their `Globals` and lose their events. `Transform` need not be declared.
+    """
     written = template["Resources"]
     resources = LinedDict(written)
     for name, resource in written.items():
-        path, kind = ("Resources", name), members(resource).get("Type")
+        path = ("Resources", name)
+        kind = members(resource).get("Type")
         if kind not in (kinds.SIMPLE_TABLE, kinds.SAM_FUNCTION):
             continue
-        resources[name] = resource = with_globals(resource, template, path, work)
+        resource = with_globals(resource, template, path, work)
+        resources[name] = resource
         properties = resource["Properties"]
         if kind == kinds.SIMPLE_TABLE:
             resource.update(Type=kinds.TABLE, Properties=_table(properties, (*path, "Properties")))
             continue
         events = members(properties.pop("Events", None))
         for event_name, event in events.items():
-            here, source = (*path, "Properties", "Events", event_name), members(event).get("Type")
+            here = (*path, "Properties", "Events", event_name)
+            source = members(event).get("Type")
             if source not in _STREAM_EVENTS and "Stream" in members(members(event).get("Properties")):
                 raise TemplateError(f"The type of an event with a Stream is one of {', '.join(_STREAM_EVENTS)}.", here)
             if source == "DynamoDB":
-                work.spend(here, 1, len(name) + len(str([resource.get(key) for key in _INHERITED])))
+                work.spend(here, characters=len(name) + len(str([resource.get(key) for key in _INHERITED])))
                 if name + event_name in resources:
                     raise TemplateError(f"The event needs the logical id {name}{event_name}, which is taken.", here)
                 resources.put(name + event_name, _mapping(name, resource, event, here), place_of(events, event_name))
@@ -48,18 +54,20 @@ def with_globals(
 ) -> LinedDict:
     """Return a copy of a function or simple table, with the template's `Globals` in its properties."""
     resource = LinedDict(written)
-    defaults = members(members(template.get("Globals")).get(resource["Type"].rpartition(":")[2]))
+    section = resource["Type"].rpartition(":")[2]  # Function or SimpleTable
+    defaults = members(members(template.get("Globals")).get(section))
     work.spend(path, len(defaults), len(str(defaults)))
     if ignored := set(map(str, listed(resource.get("IgnoreGlobals")))):
         defaults = {key: each for key, each in defaults.items() if not ignored & {key, "*"}}
-    if not isinstance(own := resource.get("Properties") or {}, dict):
+    own = resource.get("Properties") or {}
+    if not isinstance(own, dict):
         raise TemplateError("Properties must be a mapping.", (*path, "Properties"))
     resource["Properties"] = LinedDict(merged(defaults, own, work))
     return resource
 
 
 def merged(shared: Any, own: Any, work: WorkAllowance) -> Any:
-    """The rule of `Globals`: mappings are merged, lists are joined, and other values are replaced."""
+    """Combine a value of `Globals` with a resource's own: merge mappings, join lists, and otherwise take `own`."""
     if isinstance(shared, list) and isinstance(own, list):
         work.spend((), len(shared))
         return [*shared, *own]
@@ -73,8 +81,10 @@ def merged(shared: Any, own: Any, work: WorkAllowance) -> Any:
 
 
 def _table(properties: LinedDict, path: TemplatePath) -> LinedDict:
+    """Convert a simple table's properties to those of AWS::DynamoDB::Table."""
     table = LinedDict(properties)
-    key, tags = table.pop("PrimaryKey", None) or {"Name": "id", "Type": "String"}, table.pop("Tags", None)
+    key = table.pop("PrimaryKey", None) or {"Name": "id", "Type": "String"}
+    tags = table.pop("Tags", None)
     if odd := [name for name in table if name not in (*_TABLE_MEMBERS, "Fn::Transform")]:
         raise TemplateError(f"A SimpleTable has no property {odd[0]}; use {kinds.TABLE}.", (*path, odd[0]))
     kind = members(key).get("Type")
@@ -94,6 +104,7 @@ def _table(properties: LinedDict, path: TemplatePath) -> LinedDict:
 
 
 def _mapping(function: str, resource: LinedDict, event: dict[str, Any], path: TemplatePath) -> dict[str, Any]:
+    """Return the event source mapping for a DynamoDB event. `function` is the logical id of `resource`."""
     properties = LinedDict(members(event.get("Properties")))
     for required in ("Stream", "StartingPosition"):
         if not properties.get(required):
@@ -107,9 +118,8 @@ def _mapping(function: str, resource: LinedDict, event: dict[str, Any], path: Te
         properties["DestinationConfig"] = {"OnFailure": {"Destination": failure.get("Destination")}}
         if not failure.get("Destination"):
             del properties["DestinationConfig"]
-    return {
-        "Type": kinds.MAPPING,
-        **({"Metadata": kinds.origin(resource)} if kinds.origin(resource) else {}),
-        "Properties": properties,
-        **{key: resource[key] for key in _INHERITED if key in resource},
-    }
+    mapping: dict[str, Any] = {"Type": kinds.MAPPING}
+    if origin := kinds.origin(resource):
+        mapping["Metadata"] = origin
+    mapping["Properties"] = properties
+    return mapping | {key: resource[key] for key in _INHERITED if key in resource}

@@ -1,4 +1,4 @@
-"""Says what a skipped resource would have done to a table, and what to do instead."""
+"""Warns of a template's resources that Trizone does not deploy, but that would affect a table or its stream."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from trizone.formats.templates.names import StackNames
 def skipped_effect(names: StackNames, logical_id: str) -> str:
     """Return a warning for a resource that reads a stream, or may make, change or fill a table. Else return ""."""
     resource = names.resources[logical_id]
-    kind, properties = resource["Type"], members(resource.get("Properties"))
+    kind = resource["Type"]
+    properties = members(resource.get("Properties"))
     source = f"{properties.get('Source')} {properties.get('SourceParameters')}"
     if kind == kinds.PIPE and any(word in source for word in ("DynamoDBStream", "StreamArn", ":dynamodb:")):
         return "The pipe is not run, so nothing reads its stream; attach a handler with `trizone trigger run`."

@@ -1,4 +1,9 @@
-"""A template with its parameters: the resources to deploy, their properties, and what is skipped."""
+"""Resolves a CloudFormation template with its parameters: which resources to deploy, and with which properties.
+
+Only tables, their replicas, their auto scaling and their triggers (event source mappings) are deployed. All other
+resources are skipped. A value is unknown if only AWS has it, such as the ARN of a skipped queue; the user can supply it
+as a parameter. A value is `PENDING` if it comes from a resource that is yet to be deployed.
+"""
 
 from __future__ import annotations
 
@@ -45,12 +50,15 @@ _POLICIES: Final = {
     "DeletionPolicy": ("Delete", "Retain", "RetainExceptOnCreate"),
     "UpdateReplacePolicy": ("Delete", "Retain"),
 }
+# The properties that are left out if their value is unknown.
 _OPTIONAL: Final = (
     "Tags", "DestinationConfig", "KmsKeyArn", "ImportSourceSpecification", "KinesisStreamSpecification",
 )  # fmt: skip
 
 
 class TemplateResource(NamedTuple):
+    """A resource to deploy."""
+
     logical_id: str
     type: str
     depends_on: tuple[str, ...]
@@ -59,12 +67,16 @@ class TemplateResource(NamedTuple):
 
 
 class SkippedResource(NamedTuple):
+    """A resource that is not deployed, with a note if the user should know more."""
+
     logical_id: str
     type: str
     note: str = ""
 
 
 class TemplateOutput(NamedTuple):
+    """An evaluated entry of `Outputs`. Its value is a string or `PENDING`."""
+
     key: str
     value: Any
     description: str
@@ -72,37 +84,41 @@ class TemplateOutput(NamedTuple):
 
 
 def transforms(document: TemplateDocument) -> list[str]:
-    """The names in `Transform`."""
+    """Return the names in `Transform`."""
     declared = listed(members(document.data).get("Transform"))
     return [as_text(each.get("Name") if isinstance(each, dict) else each) for each in declared]
 
 
 def foreign_transforms(document: TemplateDocument) -> list[str]:
-    """Return those that are not run here, and may make or change tables."""
+    """Return the transforms that are not run here, and may make or change tables."""
     known = (LANGUAGE_EXTENSIONS, "AWS::Serverless-", *_HARMLESS_TRANSFORMS)
     return [name for name in transforms(document) if not name.startswith(known)]
 
 
 def check_plain_mappings(document: TemplateDocument) -> None:
     """Raise TemplateError for a function in `Mappings`, which CloudFormation does not evaluate."""
-    mappings = {} if LANGUAGE_EXTENSIONS in transforms(document) else members(members(document.data).get("Mappings"))
+    if LANGUAGE_EXTENSIONS in transforms(document):
+        return
+    mappings = members(members(document.data).get("Mappings"))
     for name, mapping in mappings.items():
         for key, entry in members(mapping).items():
             values = (each for value in members(entry).values() for each in listed(value))
-            if key != "Fn::Transform" and any(
-                function_of(each) not in ("", "Fn::Transform", UNRESOLVED) for each in values
-            ):
+            has_function = any(function_of(each) not in ("", "Fn::Transform", UNRESOLVED) for each in values)
+            if has_function and key != "Fn::Transform":
                 reason = "Template format error: Every Mappings attribute must be a String or a List."
                 raise document.locate(TemplateError(reason, ("Mappings", name, key)))
 
 
 class StackTemplate:
-    """Creating it tries every supported resource, so a value that is missing fails before anything is deployed.
+    """A checked template with its parameters. `resources` has what to deploy, in order, and `skipped` the rest.
 
-    `omitted_denials` says, by logical id, which unknown value has left out something that may be a Deny or part of one.
-    A resource of a nested stack or of Amplify is skipped instead, with a warning, as it is if its table exists outside
-    the stack. `withheld` has the reasons for those, and `unread` for nested stacks without a template.
-    `unresolved_triggers` has those for the mappings that are skipped for an unknown value.
+    The constructor evaluates every supported resource, so an unknown value raises TemplateError before anything is
+    deployed. The exceptions get a warning instead, and these fields have their reasons, by logical id:
+
+    - `withheld`: resources of a nested stack or of Amplify with an unknown value, or whose table is outside the stack.
+    - `unread`: nested stacks without a template.
+    - `unresolved_triggers`: triggers with an unknown value.
+    - `omitted_denials`: tables whose policy lost a part with an unknown value, which may be a Deny or part of one.
     """
 
     def __init__(
@@ -113,12 +129,14 @@ class StackTemplate:
         exports: Exports = lambda _name: None,
         tables: LocalTables = lambda _name: None,
     ) -> None:
-        self.scope, self._document, self._tables = scope, document, tables
+        self.scope = scope
+        self._document = document
+        self._tables = tables
         self.withheld: dict[str, str] = {}
         self.unread: dict[str, str] = {}
         self.unresolved_triggers: dict[str, str] = {}
         self._warnings = dict.fromkeys(document.warnings)
-        self._notes: dict[str, str | None] = {}
+        self._notes: dict[str, str | None] = {}  # the results of `_reason_to_skip`, by logical id
         self.omitted_denials: dict[str, str] = {}
         self._cut_policies: set[str] = set()  # the logical ids of the tables whose policies have lost a part
         self._names = names = StackNames(document, scope, parameters or {}, exports, self._is_supported)
@@ -127,17 +145,15 @@ class StackTemplate:
             self._check_sections()
             for name in names.declared:
                 if name in names.given and not names.declared[name].from_ssm:
-                    names.reference(name, ())
+                    names.reference(name, ())  # checks the parameter's constraints
             self._expand()
             supported = dict.fromkeys(name for name in names.resources if self._is_supported(name))
             for name in supported:
                 self._properties(name)
-            self.resources = {
-                name: TemplateResource(name, self._type(name), needs, *(self._policy(name, key) for key in _POLICIES))
-                for name, needs in ordered_dependencies(names, supported).items()
-            }
+            dependencies = ordered_dependencies(names, supported)
+            self.resources = {name: self._resource(name, needs) for name, needs in dependencies.items()}
             self.skipped = list(self._skipped())
-        self.outputs(all_pending)
+        self.outputs(all_pending)  # only to raise their errors now
         self.description = as_text(document.data.get("Description") or "")
         values = {name: names.given.get(name, each.default) for name, each in names.declared.items()}
         self.parameter_values = {name: value for name, value in values.items() if value is not None}
@@ -152,6 +168,7 @@ class StackTemplate:
 
     @property
     def processed(self) -> dict[str, Any]:
+        """The template after its loops and its SAM and Amplify resources have been expanded."""
         return members(self._document.data)
 
     @property
@@ -169,17 +186,19 @@ class StackTemplate:
         self._warn(f"The resource is skipped. {note}", ("Resources", logical_id))
 
     def properties(self, logical_id: str, deployed: Deployed) -> dict[str, Any]:
+        """Evaluate a resource's properties. `deployed` supplies the values of the resources that they refer to."""
         with self._reading(deployed):
             return self._properties(logical_id)
 
     def value(self, node: Any, path: TemplatePath, deployed: Deployed) -> Any:
-        """Of any expression, such as a function's environment variable."""
+        """Evaluate any expression, such as a function's environment variable."""
         with self._reading(deployed):
             return self._evaluator.value(node, path)
 
     def outputs(self, deployed: Deployed) -> tuple[list[TemplateOutput], dict[str, str]]:
-        """Those that are known, and for each other one the reason."""
-        known, left_out = [], {}
+        """Return the outputs whose values are known, and by key the reason why each other one is not."""
+        known = []
+        left_out = {}
         with self._reading(deployed):
             for key, output in members(self.processed.get("Outputs")).items():
                 try:
@@ -190,14 +209,17 @@ class StackTemplate:
         return known, left_out
 
     def error(self, reason: str, logical_id: str, *path: str | int) -> TemplateError:
-        """`path` starts inside the resource's properties."""
-        return self._document.locate(
-            TemplateError(reason, ("Resources", logical_id, *(path and ("Properties", *path))))
-        )
+        """Return an error about a resource, with its file and line. `path` starts inside the resource's properties."""
+        full_path: TemplatePath = ("Resources", logical_id)
+        if path:
+            full_path = (*full_path, "Properties", *path)
+        return self._document.locate(TemplateError(reason, full_path))
 
     @contextmanager
     def _reading(self, deployed: Deployed) -> Iterator[None]:
-        self._names.deployed, self._evaluator.work = deployed, WorkAllowance()
+        """Evaluate with these deployed values and a new work allowance, and add the file and line to any error."""
+        self._names.deployed = deployed
+        self._evaluator.work = WorkAllowance()
         try:
             yield
         except TemplateError as error:
@@ -222,8 +244,11 @@ class StackTemplate:
         if odd := [section for section in data if section not in _SECTIONS]:
             raise TemplateError(f"Invalid template property or properties [{', '.join(odd[:20])}]", (odd[0],))
 
-    def _pass_over(self, macro: str, path: TemplatePath) -> None:
-        """An update deletes the tables that it does not see, so this takes the user's word."""
+    def _skip_transform(self, macro: str, path: TemplatePath) -> None:
+        """Warn that a transform is not run. Raises TemplateError unless the user has agreed, by an empty parameter.
+
+        The transform might make tables, and an update deletes the tables that it does not see.
+        """
         if self._names.given.get(macro) != "":
             advice = f"write its result into the template, or give the parameter {macro} an empty value to do without"
             raise TemplateError(f"The transform {macro} is not run, and may make or change tables; {advice}.", path)
@@ -231,10 +256,12 @@ class StackTemplate:
         self._warn(f"The transform {macro} is not run.", path)
 
     def _expand(self) -> None:
-        data, declared = LinedDict(self._document.data), transforms(self._document)
+        """Replace the document with one whose loops and SAM and Amplify resources are plain resources."""
+        data = LinedDict(self._document.data)
+        declared = transforms(self._document)
         self._evaluator.template = data
         for name in foreign_transforms(self._document):
-            self._pass_over(name, ("Transform",))
+            self._skip_transform(name, ("Transform",))
         if LANGUAGE_EXTENSIONS in declared:
             loops = LoopExpander(self._evaluator)
             for section in ("Conditions", "Resources", "Outputs"):
@@ -242,21 +269,24 @@ class StackTemplate:
             for error in loops.passed_over:
                 self._warn(f"The loop is left out. {error.reason}", error.path)
             self._notes.clear()
-        self._evaluator.template = data = expand_sam(data, self._evaluator.work)
+        data = expand_sam(data, self._evaluator.work)
+        self._evaluator.template = data
         if len(data["Resources"]) > MAX_RESOURCES:
             raise TemplateLimitError(f"The template has more than {MAX_RESOURCES:,} resources.", ("Resources",))
         expand_amplify(data["Resources"])
         self._document = replace(self._document, data=data)
 
     def _type(self, logical_id: str) -> str:
-        resource, path = self._names.resources[logical_id], ("Resources", logical_id)
+        resource = self._names.resources[logical_id]
+        path = ("Resources", logical_id)
         if logical_id.startswith(LOOP):
             raise TemplateError(f"Fn::ForEach needs the transform {LANGUAGE_EXTENSIONS}.", path)
         if logical_id == "Fn::Transform" or function_of(resource) == "Fn::Transform":
             return "Fn::Transform"
         if function_of(resource) == UNRESOLVED:
-            self._evaluator.value(resource, path)
-        if not isinstance(kind := members(resource).get("Type"), str):
+            self._evaluator.value(resource, path)  # raises UnknownValueError
+        kind = members(resource).get("Type")
+        if not isinstance(kind, str):
             raise TemplateError("Template format error: Every Resources object must contain a Type member.", path)
         return kind
 
@@ -267,13 +297,17 @@ class StackTemplate:
         return self._notes[logical_id] is None
 
     def _reason_to_skip(self, logical_id: str) -> str | None:
-        kind, names = self._type(logical_id), self._names
-        resource, path = names.resources[logical_id], ("Resources", logical_id)
+        """Return None if the resource is to be deployed. Otherwise return a note for the user, which may be empty."""
+        kind = self._type(logical_id)
+        names = self._names
+        resource = names.resources[logical_id]
+        path = ("Resources", logical_id)
         if kind == "Fn::Transform":
             call = members(resource if logical_id == kind else resource[kind])
-            self._pass_over(as_text(call.get("Name", kind)), path)
+            self._skip_transform(as_text(call.get("Name", kind)), path)
             return ""
-        for key in (key for key in resource if key != "Type" and key not in kinds.ATTRIBUTES):
+        unknown_keys = [key for key in resource if key != "Type" and key not in kinds.ATTRIBUTES]
+        for key in unknown_keys:
             if kind in kinds.SUPPORTED or "Type" in members(resource[key]):  # such as a table indented too far
                 raise TemplateError(f"Invalid template resource property '{key}'", (*path, key))
         if kind in kinds.NESTED_STACKS:
@@ -282,7 +316,8 @@ class StackTemplate:
             if meant := kinds.misspelt(kind[:100]):
                 reason = f"Template format error: Unrecognized resource types: [{kind}]; write {meant}."
                 raise TemplateError(reason, ("Resources", logical_id, "Type"))
-            if (note := skipped_effect(names, logical_id)) and self._may_exist(logical_id):
+            note = skipped_effect(names, logical_id)
+            if note and self._may_exist(logical_id):
                 self._warn(note, path)
             return note
         if not re.fullmatch("[A-Za-z0-9]{1,255}", logical_id):
@@ -297,6 +332,7 @@ class StackTemplate:
         return None if names.exists(logical_id) else ""
 
     def _note_nested_stack(self, logical_id: str) -> str:
+        """Warn that a nested stack was not read, and return the note. Return "" if the stack does not matter."""
         metadata = members(self._names.resources[logical_id].get("Metadata"))
         reason = metadata.get(kinds.UNREAD, "Only `trizone stack deploy` can send its template.")
         if not reason or kinds.REPLICA_PROVIDER in logical_id or not self._may_exist(logical_id):
@@ -307,6 +343,7 @@ class StackTemplate:
         return note
 
     def _reason_to_withhold(self, logical_id: str) -> str | None:
+        """Return the result of `_reason_to_skip` for a resource of a nested stack or of Amplify."""
         try:
             if not self._names.exists(logical_id):
                 return ""
@@ -323,48 +360,47 @@ class StackTemplate:
         return note
 
     def _refers_to(self, logical_id: str, member: str) -> list[str]:
+        """Return the logical ids that one property of a resource refers to."""
         node = members(self._names.resources[logical_id].get("Properties")).get(member)
         found = (each.partition(".")[0] for each in referred(self._names, node))
         return [each for each in found if each in self._names.resources]
 
     def _scales_a_table(self, logical_id: str) -> bool:
+        """Return whether an auto scaling target or policy is for DynamoDB."""
         if targets := self._refers_to(logical_id, "ScalingTargetId"):
             return any(self._type(each) == kinds.TARGET and self._is_supported(each) for each in targets)
         try:
-            named = self._names.member(logical_id, "ServiceNamespace") or self._names.member(
-                logical_id, "ScalingTargetId"
-            )
+            named = self._names.member(logical_id, "ServiceNamespace")
+            named = named or self._names.member(logical_id, "ScalingTargetId")
         except UnknownValueError as error:
             self._warn(f"The resource is skipped. {error.reason}", error.path)
             return False
         return named is None or str(named).endswith("dynamodb")
 
     def _reason_to_skip_mapping(self, logical_id: str) -> str | None:
-        """A trigger that cannot work here does not keep the tables from being made."""
-        if (table := self._names.given.get(choice := f"{logical_id}.Table")) is not None:
+        """Return the result of `_reason_to_skip` for a trigger. One that cannot work must not block the tables."""
+        choice = f"{logical_id}.Table"  # the parameter by which the user chooses the trigger's table
+        if (table := self._names.given.get(choice)) is not None:
             self._names.stood_in.add(choice)
             self._redirect(logical_id, table)
         sources = [self._type(each) for each in self._refers_to(logical_id, "EventSourceArn")]
-        if (
-            sources
-            and not {kinds.TABLE, kinds.GLOBAL_TABLE, *kinds.NESTED_STACKS} & set(sources)
-            and all(each.startswith("AWS::") for each in sources)
-        ):
-            return ""
+        table_sources = (kinds.TABLE, kinds.GLOBAL_TABLE, *kinds.NESTED_STACKS)
+        if sources and all(each.startswith("AWS::") and each not in table_sources for each in sources):
+            return ""  # it reads from another service, such as a queue
         try:
             if not self._names.exists(logical_id):
                 return ""
             source = self._names.member(logical_id, "EventSourceArn")
             if source is not PENDING and ":dynamodb:" not in str(source):
                 return ""
-            if source is PENDING or re.match(
-                re.escape(self.scope.arn("dynamodb", "table/")) + "[^/]+/stream/", str(source)
-            ):
+            local_stream = re.escape(self.scope.arn("dynamodb", "table/")) + "[^/]+/stream/"
+            if source is PENDING or re.match(local_stream, str(source)):
                 self._properties(logical_id)
                 return None
             name = str(source).partition("table/")[2].partition("/")[0]
             note = "Its source is not a stream of this region and account."
-            note += f" To use the local table of that name, give the parameter {choice}={name}." if name else ""
+            if name:
+                note += f" To use the local table of that name, give the parameter {choice}={name}."
         except UnknownValueError as error:
             note = error.reason
             if "EventSourceArn" in error.path:
@@ -375,45 +411,57 @@ class StackTemplate:
 
     def _redirect(self, logical_id: str, table: str) -> None:
         """Put a trigger on the stream of the table with this name, in the template or else in the cluster."""
-        names, source = self._names, None
+        names = self._names
+        source = None
         for name, resource in names.resources.items():
-            if members(resource).get("Type") in (kinds.TABLE, kinds.GLOBAL_TABLE) and self._is_supported(name):
-                source = {"Fn::GetAtt": [name, "StreamArn"]} if names.member(name, "TableName") == table else source
+            is_table = members(resource).get("Type") in (kinds.TABLE, kinds.GLOBAL_TABLE)
+            if is_table and self._is_supported(name) and names.member(name, "TableName") == table:
+                source = {"Fn::GetAtt": [name, "StreamArn"]}
         existing = self._tables(table)
-        if not (arn := source or (existing and existing.stream_arn)):
+        arn = source or (existing and existing.stream_arn)
+        if not arn:
             raise TemplateError(f"There is no table {table} with a stream.", ("Resources", logical_id))
         names.resources[logical_id] = resource = LinedDict(names.resources[logical_id])
         resource["Properties"] = LinedDict(members(resource.get("Properties")))
         resource["Properties"]["EventSourceArn"] = arn
 
     def _may_exist(self, logical_id: str) -> bool:
+        """Return whether the resource's condition is true or unknown."""
         try:
             return self._names.exists(logical_id)
         except UnknownValueError:
             return True
 
     def _skipped(self) -> Iterator[SkippedResource]:
-        for name, note in ((name, self._notes[name]) for name in self._names.resources):
+        for name in self._names.resources:
+            note = self._notes[name]
             if note is not None and self._may_exist(name):
                 yield SkippedResource(name, self._type(name), note)
 
+    def _resource(self, logical_id: str, depends_on: tuple[str, ...]) -> TemplateResource:
+        kind = self._type(logical_id)
+        deletion_policy = self._policy(logical_id, "DeletionPolicy")
+        update_replace_policy = self._policy(logical_id, "UpdateReplacePolicy")
+        return TemplateResource(logical_id, kind, depends_on, deletion_policy, update_replace_policy)
+
     def _policy(self, logical_id: str, key: str) -> str:
-        path, written = ("Resources", logical_id, key), self._names.resources[logical_id].get(key, "Delete")
-        if (policy := self._evaluator.value(written, path)) is None and written is not None:  # AWS::NoValue
+        path = ("Resources", logical_id, key)
+        written = self._names.resources[logical_id].get(key, "Delete")
+        policy = self._evaluator.value(written, path)
+        if policy is None and written is not None:  # AWS::NoValue
             return "Delete"
         if policy not in _POLICIES[key]:
             raise TemplateError(f"{key} must be one of {', '.join(_POLICIES[key])}.", path)
         return str(policy)
 
     def _properties(self, logical_id: str) -> dict[str, Any]:
-        path, written = (
-            ("Resources", logical_id, "Properties"),
-            self._names.resources[logical_id].get("Properties") or {},
-        )
+        path = ("Resources", logical_id, "Properties")
+        written = self._names.resources[logical_id].get("Properties") or {}
         if self._type(logical_id) == kinds.REPLICA and isinstance(written, dict):
             written = {key: value for key, value in written.items() if key != "ServiceToken"}
-        for key in (key for key, value in members(written).items() if value is None):
-            self._warn("This has no value, so it is left out.", (*path, key))
+        for key, value in members(written).items():
+            if value is None:
+                self._warn("This has no value, so it is left out.", (*path, key))
         try:
             properties = self._evaluator.value(written, path, self._rescue)
         except TemplateError as error:
@@ -428,11 +476,15 @@ class StackTemplate:
         return dict(without_emptied(properties)) if logical_id in self._cut_policies else properties
 
     def _rescue(self, error: UnknownValueError, path: TemplatePath) -> Any:
-        """Replace or drop what a local table can do without. Of a policy, as little as possible is dropped."""
+        """Return a placeholder for an unknown value, or None to drop it. Raises `error` if a local table needs it.
+
+        Of a policy, as little as possible is dropped.
+        """
+        # Leave each Fn::If and the index of its branch out of the path.
         steps = [step for at, step in enumerate(path) if "Fn::If" not in path[at - 1 : at + 1]]
         label = re.sub("[^A-Za-z0-9_-]+", "-", error.name.removesuffix(".Arn")).strip("-")[:64] or "unknown"
         placeholder: str | None
-        match steps[3:]:
+        match steps[3:]:  # the steps below Properties
             case [*_, "SSESpecification", "KMSMasterKeyId"]:
                 placeholder = f"alias/{label}"
             case ["RoleARN"]:
@@ -448,7 +500,8 @@ class StackTemplate:
                 | [*_, "ResourcePolicy"]
             ):
                 placeholder = None
-                self._cut_policies.add(logical_id := str(path[1]))
+                logical_id = str(path[1])
+                self._cut_policies.add(logical_id)
                 if may_deny(self._names.resources, path):
                     self.omitted_denials[logical_id] = error.reason
             case [*_, str(name)] if name in _OPTIONAL:
@@ -460,6 +513,7 @@ class StackTemplate:
         return placeholder
 
     def _stream_name(self, reference: str) -> str:
+        """Return the Name of the Kinesis stream in a reference such as Stream.Arn, or "" if it is not known."""
         logical_id = reference.partition(".")[0]
         try:
             name = self._names.member(logical_id, "Name") if logical_id in self._names.resources else None
@@ -468,7 +522,9 @@ class StackTemplate:
         return name if isinstance(name, str) else ""
 
     def _output(self, key: str, output: Any) -> list[TemplateOutput]:
-        path, evaluator = ("Outputs", key), self._evaluator
+        """Evaluate one output. Return a list that has it, or an empty list if it does not apply."""
+        path = ("Outputs", key)
+        evaluator = self._evaluator
         if key == "Fn::Transform" or function_of(output):
             evaluator.value({key: output}, path[:1])
         if members(output).get("Value") is None:
@@ -482,10 +538,7 @@ class StackTemplate:
         export = members(evaluator.value(output.get("Export"), (*path, "Export"))).get("Name", "")
         if kinds.PATH in output and self._names.exports(as_text(export)) is not None:
             return []  # the nested template has been deployed as a stack of its own
-        value, export = (each if each is PENDING else as_text(each) for each in (value, export))
+        value = value if value is PENDING else as_text(value)
+        export_name = "" if export is PENDING else as_text(export)
         description = output.get("Description")
-        return [
-            TemplateOutput(
-                key, value, description if isinstance(description, str) else "", "" if export is PENDING else export
-            )
-        ]
+        return [TemplateOutput(key, value, description if isinstance(description, str) else "", export_name)]

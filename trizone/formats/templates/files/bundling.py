@@ -1,4 +1,7 @@
-"""Reads the build settings of SAM and of Serverless and its plugins, as options for esbuild."""
+"""Reads the build settings of SAM and of Serverless and its plugins, as options for esbuild.
+
+They are needed to run a template's Node handlers locally.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from trizone.formats.templates.document import listed, members
 from trizone.formats.templates.parameters import as_text
 
 SERVICE: Final = "trizone:service"
-"""In the Metadata of a Serverless function, and only on this machine: its `outputs`, `options` and `layers`."""
+"""The key in a Serverless function's Metadata for its `outputs`, `options` and `layers`. It is never deployed."""
 
 _BUNDLERS: Final = re.compile("esbuild|webpack|bundle|typescript|rollup|parcel|swc")
 _OUTPUTS: Final = (".esbuild/.build", ".serverless/build", ".build", ".webpack/service")
@@ -20,15 +23,21 @@ _MAPPINGS: Final = ("alias", "banner", "define", "footer", "loader")
 
 
 def service_build(key: str, plugins: Any, custom: dict[str, Any], build: Any) -> dict[str, Any]:
-    """Return the `outputs` and `options` of the function `key`, from these sections of its service."""
-    bundle, built_in = members(custom.get("bundle")), members(build).get("esbuild")
+    """Return how the function named `key` is built, from these sections of serverless.yml.
+
+    `outputs` has the folders that a build may write. `options` has the bundler's settings, or None without a bundler.
+    """
+    bundle = members(custom.get("bundle"))
+    built_in = members(build).get("esbuild")
     aliases = {name: f"./{path}" for each in listed(bundle.get("aliases")) for name, path in members(each).items()}
     options = {"alias": aliases, "external": bundle.get("externals"), "tsconfig": bundle.get("tsConfig")}
     options |= members(custom.get("esbuild")) | members(built_in)
-    work, output = options.get("outputWorkFolder", ".esbuild"), options.get("outputBuildFolder", ".build")
+    is_bundled = built_in or build == "esbuild" or _BUNDLERS.search(str(plugins))
+    work = options.get("outputWorkFolder", ".esbuild")
+    output = options.get("outputBuildFolder", ".build")
     return {
         "outputs": list(dict.fromkeys((*_OUTPUTS, f"{work}/{output}", f".webpack/{key}"))),
-        "options": options if built_in or build == "esbuild" or _BUNDLERS.search(str(plugins)) else None,
+        "options": options if is_bundled else None,
     }
 
 
@@ -39,9 +48,8 @@ def esbuild_options(settings: Any) -> dict[str, Any]:
     for name in _LISTS:
         options[name] = [part.strip() for each in _texts(given.get(name)) for part in each.split(",")]
     for name in _MAPPINGS:
-        pairs = members(given.get(name)).items() or [
-            each.split("=", 1) for each in _texts(given.get(name)) if "=" in each
-        ]
+        assignments = [each.split("=", 1) for each in _texts(given.get(name)) if "=" in each]
+        pairs = members(given.get(name)).items() or assignments
         options[name] = {key: as_text(value) for key, value in pairs if isinstance(value, str | int | float)}
     return {name: value for name, value in options.items() if value}
 

@@ -16,6 +16,8 @@ MAX_ASSEMBLIES: Final = 100
 
 
 class AssemblyStack(NamedTuple):
+    """A stack in a cloud assembly. `other_names` are its display name and its artifact's id."""
+
     name: str
     other_names: tuple[str, ...]
     template: Path
@@ -23,12 +25,11 @@ class AssemblyStack(NamedTuple):
 
 
 def choose_stack(folder: Path, wanted: str | None) -> AssemblyStack:
-    """The named one, the only one, or the only one with tables."""
+    """Return the stack called `wanted`, or else the only stack, or the only one with tables. Raises TemplateError."""
     stacks = list(_stacks(ProjectFiles(folder)))
     if wanted:
-        chosen = [each for each in stacks if wanted in each.other_names] or [
-            each for each in stacks if wanted == each.name
-        ]
+        chosen = [each for each in stacks if wanted in each.other_names]
+        chosen = chosen or [each for each in stacks if wanted == each.name]
     else:
         chosen = stacks if len(stacks) == 1 else _having(stacks, "AWS::DynamoDB::")
         chosen = chosen or _having(stacks, *kinds.AMPLIFY_TABLES, *kinds.NESTED_STACKS)
@@ -42,15 +43,23 @@ def choose_stack(folder: Path, wanted: str | None) -> AssemblyStack:
 
 
 def _having(stacks: list[AssemblyStack], *types: str) -> list[AssemblyStack]:
-    return [each for each in stacks if any(map(read_bytes(each.template).__contains__, map(str.encode, types)))]
+    """Return the stacks whose templates mention any of these resource types."""
+    found = []
+    for stack in stacks:
+        body = read_bytes(stack.template)
+        if any(kind.encode() in body for kind in types):
+            found.append(stack)
+    return found
 
 
 def _stacks(files: ProjectFiles) -> Iterator[AssemblyStack]:
+    """Yield the stacks of the assembly, and of the assemblies nested in it."""
     folders = [PurePosixPath()]
     for folder in folders:  # grows by the assemblies of stages
         manifest = str(folder / MANIFEST)
         for key, artifact in members(members(files.data(manifest)).get("artifacts")).items():
-            kind, properties = members(artifact).get("type"), members(members(artifact).get("properties"))
+            kind = members(artifact).get("type")
+            properties = members(members(artifact).get("properties"))
             if kind == "cdk:cloud-assembly" and len(folders) < MAX_ASSEMBLIES:
                 folders.append(folder / str(properties.get("directoryName")))
             elif kind == "aws:cloudformation:stack":

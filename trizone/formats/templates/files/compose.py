@@ -15,12 +15,17 @@ from trizone.formats.templates.errors import TemplateError
 from trizone.formats.templates.files.reading import ProjectFiles
 
 COMPOSE_FILES: Final = ("serverless-compose.yml", "serverless-compose.yaml")
+_MAX_LEVELS_UP: Final = 3
 
 
 def composed_parameters(folder: Path, stack_of: Callable[[Path], str]) -> dict[str, Any]:
-    """Return the parameters of the service in `folder`, with `${SERVICE.Output}` written as `${cf:STACK.Output}`."""
+    """Return the parameters of the service in `folder`, with `${SERVICE.Output}` written as `${cf:STACK.Output}`.
+
+    `stack_of` returns the stack's name for a service's folder.
+    """
     real = folder.resolve()
-    for file in (each / name for each in real.parents[:3] for name in COMPOSE_FILES):
+    candidates = [parent / name for parent in real.parents[:_MAX_LEVELS_UP] for name in COMPOSE_FILES]
+    for file in candidates:
         with suppress(TemplateError):  # the parameters then stay unknown, and errors name them
             if os.path.isfile(file):
                 return _parameters(real, file, cache(stack_of))
@@ -28,13 +33,19 @@ def composed_parameters(folder: Path, stack_of: Callable[[Path], str]) -> dict[s
 
 
 def _parameters(folder: Path, file: Path, stack_of: Callable[[Path], str]) -> dict[str, Any]:
-    services = members(members(ProjectFiles(file.parent, old_booleans=False).data(file.name)).get("services"))
+    """Return the parameters that one Compose file gives to the service in `folder`."""
+    data = ProjectFiles(file.parent, old_booleans=False).data(file.name)
+    services = members(members(data).get("services"))
     folders = {
         name: Path(os.path.normpath(file.parent / str(members(each).get("path")))) for name, each in services.items()
     }
 
     def output(match: re.Match[str]) -> str:
-        return f"${{cf:{stack_of(folders[match[1]])}.{match[2]}}}" if match[1] in folders else match[0]
+        service, key = match.groups()
+        if service not in folders:
+            return match[0]
+        stack = stack_of(folders[service])
+        return f"${{cf:{stack}.{key}}}"
 
     own = next((members(services[name]) for name, path in folders.items() if path == folder), {})
     return {

@@ -26,11 +26,14 @@ _LINE: Final = re.compile(
     rf"^[ \t]*+(?:export[ \t]++)?([\w.-]++)(?:\s*+=|:[ \t])(?:\s*+({_QUOTED})[ \t]*+(?:#.*)?$|([^#\n]*))",
     re.MULTILINE | re.ASCII,
 )
+"""An assignment. The groups are its name, and its value with quotes or else without."""
 _EARLIER_LINE: Final = re.compile(
     r"""^[ \t]*(?:export )?([\w.-]+)[ \t]*=[ \t]*(?:"([^"]*)"|'([^']*)'|([^#\r\n]*))""", re.MULTILINE
 )
+"""An assignment as Trizone read it up to 0.5."""
 _DOLLAR: Final = re.compile(r"(?<!\\)\$")
 _REFERENCE: Final = re.compile(r"\$\{?(\w+)(?::-([^}\\]*))?\}?", re.ASCII)
+"""$NAME, ${NAME} or ${NAME:-default}."""
 
 
 def framework_version(declared: object, files: ProjectFiles) -> int:
@@ -45,7 +48,8 @@ def framework_version(declared: object, files: ProjectFiles) -> int:
 
 
 def _package(files: ProjectFiles, name: str) -> dict[str, object]:
-    with suppress(TemplateError):  # it is only a hint, so its faults and warnings are none of the service's
+    """Parse a package.json. It is only a hint, so its errors and warnings are ignored."""
+    with suppress(TemplateError):
         return members(files.beside(files.folder / "package.json").data(name))
     return {}
 
@@ -65,8 +69,9 @@ def framework_environment(
         if path := files.find(usual[0]) or files.find(usual[1]):
             load_file(path, loaded, expands=True)
         return loaded
-    for path in filter(None, map(files.find, [*usual, *_further_names(files, use_dotenv, usual)])):
-        load_file(path, loaded, expands=False)
+    for name in [*usual, *_further_names(files, use_dotenv, usual)]:
+        if path := files.find(name):
+            load_file(path, loaded, expands=False)
     return loaded
 
 
@@ -74,8 +79,10 @@ def _further_names(files: ProjectFiles, use_dotenv: object, usual: list[str]) ->
     """Yield the files that `useDotenv` names, and the usual ones of the folders that it names."""
     for entry in listed(use_dotenv)[:MAX_FILES]:
         if isinstance(entry, str):
-            is_folder = os.path.isdir(files.folder / entry)
-            yield from [f"{entry}/{name}" for name in usual] if is_folder else [entry]
+            if os.path.isdir(files.folder / entry):
+                yield from (f"{entry}/{name}" for name in usual)
+            else:
+                yield entry
 
 
 def earlier_environment(files: ProjectFiles, environment: Mapping[str, str], stage: str) -> dict[str, str]:
@@ -121,7 +128,7 @@ def _expanded(value: str, environment: Mapping[str, str], written: Mapping[str, 
     for _ in range(_MAX_REPLACEMENTS):
         if len(text) > _MAX_EXPANDED:
             break
-        work.spend((), 1, len(text))
+        work.spend((), characters=len(text))
         dollars = [each.start() for each in _DOLLAR.finditer(text)]
         if not dollars or not (match := _REFERENCE.match(text, dollars[-1])):
             return text

@@ -1,4 +1,7 @@
-"""Finds what a template's function is made of: its folder, its layers, and the settings and output of its build."""
+"""Finds the local files of a template's Lambda function: its source, its layers, and its build's settings and output.
+
+A layer is returned as parts. Each is a local folder or zip file, with the folder under /opt where Lambda would put it.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,11 @@ _LAYER_ADVICE: Final = "If the handler needs it, install its packages, or give a
 
 
 class TemplateBuild(NamedTuple):
-    """The folders that a build writes, each with the handler's name there; and esbuild's input, if one bundles."""
+    """The build of a function.
+
+    `outputs` has the folders that it writes, each with the handler's name there. The other fields are for esbuild, and
+    `options` is None if the function is not bundled.
+    """
 
     outputs: tuple[tuple[Path, str], ...] = ()
     entry_points: tuple[str, ...] = ()
@@ -36,10 +43,13 @@ class TemplateBuild(NamedTuple):
 
 
 class ResourceCode:
-    """Reads a function or a layer. `project` is the top template's folder. Its methods raise TemplateError."""
+    """The code of a function or a layer. `project` is the top template's folder. Its methods raise TemplateError."""
 
     def __init__(self, template: StackTemplate, logical_id: str, deployed: Deployed, project: Path) -> None:
-        self._template, self._logical_id, self._deployed, self._project = template, logical_id, deployed, project
+        self._template = template
+        self._logical_id = logical_id
+        self._deployed = deployed
+        self._project = project
         self._resource = template.processed["Resources"][logical_id]
         self._metadata = members(self._resource.get("Metadata"))
         self.base = project / str(self._metadata.get(kinds.FOLDER, "."))
@@ -59,11 +69,15 @@ class ResourceCode:
     def location(self, *, may_be_zipped: bool = False) -> Path:
         """Return the folder of the code, which need not exist."""
         member = _CODE_MEMBERS[self._resource["Type"]]
-        written, key = self.node(member), self.node(member, "S3Key")
-        if isinstance(asset := self._metadata.get("aws:asset:path"), str):
+        written = self.node(member)
+        key = self.node(member, "S3Key")
+        asset = self._metadata.get("aws:asset:path")
+        if isinstance(asset, str):
             return self.base / asset
         if isinstance(key, str):  # CDK names an asset after its hash, and stages share the top folder's
-            names = [f"asset.{key.removesuffix('.zip')}", *([f"asset.{key}"] if may_be_zipped else [])]
+            names = [f"asset.{key.removesuffix('.zip')}"]
+            if may_be_zipped:
+                names.append(f"asset.{key}")
             places = (folder / name for folder in (self.base, self.base.parent) for name in names)
             if found := next(filter(os.path.exists, places), None):
                 return found
@@ -79,7 +93,8 @@ class ResourceCode:
             return None
         context = self._metadata.get("aws:asset:path", self._metadata.get("DockerContext"))
         file = self._metadata.get("aws:asset:dockerfile-path") or self._metadata.get("Dockerfile") or "Dockerfile"
-        command = "".join(map(as_text, listed(self.value("ImageConfig", "Command"))[:1]))
+        words = listed(self.value("ImageConfig", "Command"))
+        command = as_text(words[0]) if words else ""
         if not isinstance(context, str):
             raise TemplateError("Its container image is not built from a folder of the project.")
         return image_source(self.base / context, str(file), command)
@@ -106,8 +121,8 @@ class ResourceCode:
 
         For a layer that is not on this machine, add a sentence to `notes`.
         """
-        written, found = self.node("Layers"), list[tuple[Path, str]]()
-        for each in self._chosen(written):
+        found: list[tuple[Path, str]] = []
+        for each in self._chosen(self.node("Layers")):
             try:
                 found += self._layer(each)
             except TemplateLimitError:
@@ -124,10 +139,12 @@ class ResourceCode:
         match node:
             case {"Fn::If": [condition, yes, no]}:
                 with suppress(TemplateError):  # `_layer` reports it
-                    return self._chosen(yes if self._evaluate({"Fn::If": [condition, "yes", ""]}, "Layers") else no)
+                    holds = self._evaluate({"Fn::If": [condition, "yes", ""]}, "Layers")
+                    return self._chosen(yes if holds else no)
         return listed(node)
 
     def _layer(self, reference: Any) -> list[tuple[Path, str]]:
+        """Return the parts of the layer that an element of `Layers` refers to."""
         try:
             arns = self._evaluate(reference, "Layers")
         except UnknownValueError as error:  # layers are not deployed, so the value that is unknown names the layer
@@ -148,25 +165,32 @@ class ResourceCode:
             source = self.location(may_be_zipped=True)
         except TemplateError:
             raise TemplateError(f"The content of {self._logical_id} is in S3") from None
-        method, built = str(self._metadata.get("BuildMethod", "")), self._sam_output()
+        method = str(self._metadata.get("BuildMethod", ""))
+        built = self._sam_output()
         if not method or built is None:
             return _existing(self._logical_id, [(source, "")])
+        output, _ = built
         if prefix := next((each for each in ("python", "nodejs") if method.startswith(each)), ""):
-            is_laid_out = os.path.isdir(source / prefix)
-            return _existing(self._logical_id, [(built[0], ""), (source, prefix), *([(source, "")] * is_laid_out)])
-        if any(os.path.isdir(each) for each in (built[0], source / "python", source / "nodejs")):
-            return [(built[0] if os.path.isdir(built[0]) else source, "")]
+            parts = [(output, ""), (source, prefix)]
+            if os.path.isdir(source / prefix):  # the source already has the layout of /opt
+                parts.append((source, ""))
+            return _existing(self._logical_id, parts)
+        if os.path.isdir(output):
+            return [(output, "")]
+        if os.path.isdir(source / "python") or os.path.isdir(source / "nodejs"):
+            return [(source, "")]
         raise TemplateError(f"{self._logical_id} has not been built; run sam build")
 
     def _sam_output(self) -> tuple[Path, dict[str, Any]] | None:
-        """Return where `sam build` puts the resource, and its properties there. None if this is that output."""
+        """Return where `sam build` puts the resource, and its properties there. None for a template that it wrote."""
         project = self._project.resolve()
         if ".aws-sam" in project.parts:
             return None
         if not os.path.isdir(project / SAM_BUILD) and Path.cwd() in project.parents:  # it writes to the current folder
             project = Path.cwd()
         stacks, _, name = str(self._metadata.get(kinds.PATH, self._logical_id)).rpartition("/")
-        folder, properties = project / SAM_BUILD / stacks, {}
+        folder = project / SAM_BUILD / stacks
+        properties: dict[str, Any] = {}
         with suppress(TemplateError):
             resources = members(members(ProjectFiles(folder).data("template.yaml")).get("Resources"))
             properties = members(members(resources.get(name)).get("Properties"))
@@ -175,6 +199,8 @@ class ResourceCode:
 
 
 def _existing(name: str, parts: list[tuple[Path, str]]) -> list[tuple[Path, str]]:
-    if not (found := [each for each in parts if os.path.exists(each[0])]):
+    """Return the parts of the layer `name` that exist. Raises TemplateError if none does."""
+    found = [(path, target) for path, target in parts if os.path.exists(path)]
+    if not found:
         raise TemplateError(f"{name} is to be in {parts[-1][0]}, which does not exist; build it")
     return found

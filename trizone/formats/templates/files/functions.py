@@ -1,4 +1,7 @@
-"""The Python and Node handlers of a template's triggers."""
+"""Finds the Lambda functions that a template attaches to streams, with all that is needed to run them locally.
+
+A trigger is an event source mapping. Only Python and Node handlers can be run.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +21,13 @@ from trizone.formats.templates.stack import Deployed, StackTemplate
 
 DEFAULT_TIMEOUT_S: Final = 3  # Lambda's
 DEFAULT_MEMORY_MB: Final = 128
+_MAX_TIMEOUT_S: Final = 900
 
 
 class TemplateHandler(NamedTuple):
-    """With `inline_code`, the caller writes it to `index.py` or `index.js` in a folder of its own.
+    """A function's code and settings, with the logical ids of its `triggers`.
 
+    If it has `inline_code`, the caller writes that to `index.py` or `index.js` in a folder of its own.
     `layers` has folders and zip files, each with its folder in /opt.
     """
 
@@ -44,14 +49,16 @@ class TemplateHandler(NamedTuple):
 def handlers(
     loaded: LoadedTemplate, template: StackTemplate, deployed: Deployed
 ) -> tuple[list[TemplateHandler], list[str]]:
-    """Those that can run, and a sentence for each function, variable or layer that is left out."""
+    """Return the handlers that can run, and a sentence for each function, variable or layer that is left out."""
     triggers = defaultdict(list)
     for name, resource in template.resources.items():
         if resource.type == kinds.MAPPING:
             function = str(template.properties(name, deployed).get("FunctionName"))
-            triggers[function.rpartition("function:")[2].partition(":")[0]].append(name)
-    found, notes = list[TemplateHandler](), list[str]()
-    for each in template.skipped:
+            function_name = function.rpartition("function:")[2].partition(":")[0]  # it may be an ARN, or have an alias
+            triggers[function_name].append(name)
+    found: list[TemplateHandler] = []
+    notes: list[str] = []
+    for each in template.skipped:  # functions are never deployed
         if each.type in kinds.FUNCTIONS and triggers:
             reader = _FunctionReader(template, each.logical_id, deployed, loaded.folder, notes)
             if (name := reader.name()) in triggers:
@@ -59,53 +66,64 @@ def handlers(
                     found.append(reader.handler(name, tuple(triggers.pop(name))))
                 except TemplateError as error:
                     notes.append(f"The function {name} is not run. {error}")
-    return found, notes + [
-        f"The function {name} is not run, because the template does not define it." for name in triggers
-    ]
+    for name in triggers:
+        notes.append(f"The function {name} is not run, because the template does not define it.")
+    return found, notes
 
 
 class _FunctionReader:
+    """The reader of one function's resource. It appends its warnings to `notes`."""
+
     def __init__(
         self, template: StackTemplate, logical_id: str, deployed: Deployed, project: Path, notes: list[str]
     ) -> None:
-        self._template, self._logical_id, self._deployed, self._notes = template, logical_id, deployed, notes
+        self._template = template
+        self._logical_id = logical_id
+        self._deployed = deployed
+        self._notes = notes
         self._code = ResourceCode(template, logical_id, deployed, project)
 
     def name(self) -> str:
+        """Return the function's name, or "" if it cannot be evaluated."""
         try:
             return str(self._template.value({"Ref": self._logical_id}, (), self._deployed))
         except TemplateError:
             return ""  # so no trigger names it either
 
     def handler(self, name: str, triggers: tuple[str, ...]) -> TemplateHandler:
+        """Return the function's code and settings. Raises TemplateError if it cannot be run."""
         image = self._code.image()
         runtime = image.runtime if image else str(self._code.value("Runtime") or "a container image")
         handler = image.handler if image else self._code.value("Handler")
         if not runtime.startswith(("python", "nodejs")) or not isinstance(handler, str):
             raise self._error(f"Only Python and Node handlers can be run, and this is {runtime}.", "Runtime")
         timeout = as_text(self._code.value("Timeout") or DEFAULT_TIMEOUT_S)
-        if not timeout.isdecimal() or not 0 < float(timeout) <= 900:
-            raise self._error("The timeout must be 1 to 900 seconds.", "Timeout")
+        if not timeout.isdecimal() or not 0 < float(timeout) <= _MAX_TIMEOUT_S:
+            raise self._error(f"The timeout must be 1 to {_MAX_TIMEOUT_S} seconds.", "Timeout")
         inline = self._code.value("InlineCode") or self._code.value("Code", "ZipFile")
-        folder = image.folder if image else self._code.base if inline else self._code.location()
         if image:
+            folder = image.folder
             self._notes.append(f"The function {self._logical_id} runs from {folder}, without its container image.")
+        elif inline:
+            folder = self._code.base
+        else:
+            folder = self._code.location()
         kind: Literal["python", "node"] = "python" if runtime.startswith("python") else "node"
         code = str(inline) if inline else None
         return TemplateHandler(
-            self._logical_id,
-            name,
-            folder,
-            handler,
-            kind,
-            float(timeout),
-            self._log_variables() | self._environment(),
-            code,
-            triggers,
-            runtime,
-            self._memory_mb(),
-            self._code.layers(self._notes),
-            TemplateBuild() if inline or image else self._code.build(handler),
+            logical_id=self._logical_id,
+            function_name=name,
+            folder=folder,
+            handler=handler,
+            runtime=kind,
+            timeout_s=float(timeout),
+            environment=self._log_variables() | self._environment(),
+            inline_code=code,
+            triggers=triggers,
+            lambda_runtime=runtime,
+            memory_mb=self._memory_mb(),
+            layers=self._code.layers(self._notes),
+            build=TemplateBuild() if inline or image else self._code.build(handler),
         )
 
     def _memory_mb(self) -> int:
@@ -125,12 +143,11 @@ class _FunctionReader:
         return self._template.error(reason, self._logical_id, *path)
 
     def _environment(self) -> dict[str, str]:
+        """Evaluate the environment variables, if possible one by one, so that an error loses only its own variable."""
         written = self._code.node("Environment", "Variables")
         if function_of(self._code.node("Environment")) or function_of(written):
-            return {
-                name: as_text(each)
-                for name, each in members(members(self._code.value("Environment")).get("Variables")).items()
-            }
+            environment = members(self._code.value("Environment"))
+            return {name: as_text(each) for name, each in members(environment.get("Variables")).items()}
         variables = {}
         for name in members(written):
             try:

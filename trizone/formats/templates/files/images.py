@@ -16,7 +16,7 @@ _BASE: Final = re.compile(r"(?:/lambda/|amazon/aws-lambda-)(python|nodejs)\b(?::
 
 
 class ImageSource(NamedTuple):
-    """`runtime` is written as Lambda's `Runtime`, without a version if the image's tag has none."""
+    """The code that an image would run. `runtime` is as in Lambda, without a version if the image's tag has none."""
 
     runtime: str
     handler: str
@@ -24,31 +24,43 @@ class ImageSource(NamedTuple):
 
 
 class _Stage(NamedTuple):
+    """A build stage of a Dockerfile: its base image, and the first word of its CMD."""
+
     base: str
     command: str = ""
 
 
 def image_source(context: Path, dockerfile: str, command: str) -> ImageSource:
     """Return what the image would run. The template's `command` wins over the file's. Raises TemplateError."""
-    if not os.path.isfile(path := context / dockerfile):
+    path = context / dockerfile
+    if not os.path.isfile(path):
         raise TemplateError(f"It is a container image, and there is no {path}.")
-    stage, stages, copied = _Stage(""), dict[str, _Stage](), list[Path]()
+    text = read_bytes(path).decode("utf-8-sig", "replace")
+    text = re.sub(r"\\[ \t\r]*\n", " ", text)  # join continued lines
+    stages: dict[str, _Stage] = {}
+    copied: list[Path] = []
+    stage = _Stage("")
     name = ""
-    for line in re.sub(r"\\[ \t\r]*\n", " ", read_bytes(path).decode("utf-8-sig", "replace")).splitlines():
+    for line in text.splitlines():
         instruction, words = _parsed(line)
         if instruction == "FROM" and words:
-            stage, name = stages.get(words[0].lower(), _Stage(words[0])), "".join(words[2:]).lower()
+            # FROM BASE [AS NAME], where BASE is an image or an earlier stage.
+            stage = stages.get(words[0].lower(), _Stage(words[0]))
+            name = "".join(words[2:]).lower()
         elif instruction == "CMD" and words:
             stage = stage._replace(command=words[0])
         elif instruction in ("COPY", "ADD"):
             copied += (context / each.lstrip("/") for each in words[:-1])
         stages[name] = stage
-    if not (base := _BASE.search(stage.base)) or not (handler := command or stage.command):
+    base = _BASE.search(stage.base)
+    handler = command or stage.command
+    if not base or not handler:
         raise TemplateError(
             "A container image runs only if it builds on Lambda's image for Python or Node and names a handler;"
             " run this one with --handler instead of --stack."
         )
-    kind, version = base[1], base[2] or ""
+    kind = base[1]
+    version = base[2] or ""
     runtime = f"{kind}{version}.x" if kind == "nodejs" and version else kind + version
     return ImageSource(runtime, handler, _folder_with(handler, kind, [context, *copied]))
 
@@ -66,7 +78,12 @@ def _parsed(line: str) -> tuple[str, list[str]]:
 def _folder_with(handler: str, kind: str, copied: list[Path]) -> Path:
     """Return the first copied folder, or folder of a copied file, that has the handler's module; else the first."""
     module = handler.rpartition(".")[0]
-    suffixes = (".py",) if kind == "python" else (".js", ".mjs", ".cjs", ".ts")
-    names = [(module.replace(".", "/") if kind == "python" else module) + suffix for suffix in suffixes]
+    if kind == "python":
+        names = [module.replace(".", "/") + ".py"]
+    else:
+        names = [module + suffix for suffix in (".js", ".mjs", ".cjs", ".ts")]
     folders = dict.fromkeys(each if os.path.isdir(each) else each.parent for each in copied)
-    return next((each for each in folders if any(os.path.isfile(each / name) for name in names)), copied[0])
+    for folder in folders:
+        if any(os.path.isfile(folder / name) for name in names):
+            return folder
+    return copied[0]

@@ -1,4 +1,4 @@
-"""Loads a path as a template, whatever its kind. Nothing is run or fetched."""
+"""Loads a CloudFormation, SAM, CDK or Serverless project as one template. Nothing is run or fetched."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _USUAL_NAMES: Final = (
 
 
 def load(path: Path, options: LoadOptions | None = None) -> LoadedTemplate:
-    """`path` is a template, a Serverless service, a `cdk.out` folder, or a folder that has one of them."""
+    """Load a template, a Serverless service, a `cdk.out` folder, or a folder that has one. Raises TemplateError."""
     options = options or LoadOptions()
     config = find_config(project_folder(path if os.path.isdir(path) else path.parent))
     if options.sam_env is None:
@@ -42,9 +42,8 @@ def load(path: Path, options: LoadOptions | None = None) -> LoadedTemplate:
     else:
         settings = read_settings(config, options.sam_env, is_earlier_reading=options.is_earlier_reading)
         is_chosen = settings.template and os.path.isdir(path) and os.path.samefile(path, config.parent)
-        loaded = _configured(
-            _load(path / settings.template if is_chosen else path, options, settings.warnings), settings
-        )
+        template = path / settings.template if is_chosen else path
+        loaded = _configured(_load(template, options, settings.warnings), settings)
     if options.seed and not loaded.seeds:
         raise TemplateError("There are no seeds of the plugin serverless-dynamodb for --seed.", file=str(path))
     return loaded
@@ -54,7 +53,8 @@ def _configured(loaded: LoadedTemplate, settings: SamSettings) -> LoadedTemplate
     """Apply the settings. The user's parameters win, and as in SAM, those that the template lacks are dropped."""
     declared = members(loaded.document.data.get("Parameters"))
     parameters = {key: value for key, value in settings.parameters.items() if key in declared} | dict(loaded.parameters)
-    name, region = settings.stack_name or loaded.name, settings.region or loaded.region
+    name = settings.stack_name or loaded.name
+    region = settings.region or loaded.region
     if dropped := ", ".join(key for key in settings.parameters if key not in declared):
         warning = f"These parameter_overrides are ignored, because the template lacks them: {dropped[:1_000]}."
         loaded = replace(loaded, document=replace(loaded.document, warnings=(*loaded.document.warnings, warning)))
@@ -62,10 +62,12 @@ def _configured(loaded: LoadedTemplate, settings: SamSettings) -> LoadedTemplate
 
 
 def _load(path: Path, options: LoadOptions, sam_warnings: list[str]) -> LoadedTemplate:
+    """Detect what kind of file or folder this is, and load it. Only a plain template gets `sam_warnings`."""
     if os.path.isfile(path / "cdk.out"):  # a cloud assembly has its version in a file of that name
         path /= MANIFEST
     if os.path.isdir(path):
-        if not (found := next((path / each for each in _USUAL_NAMES if os.path.exists(path / each)), None)):
+        found = next((path / each for each in _USUAL_NAMES if os.path.exists(path / each)), None)
+        if found is None:
             check_tool(path, options.endpoint)
             raise TemplateError(
                 "The folder has no template.yaml, serverless.yml or output of cdk synth.", file=str(path)
@@ -81,6 +83,11 @@ def _load(path: Path, options: LoadOptions, sam_warnings: list[str]) -> LoadedTe
         raise TemplateError(
             f"This is a program, and loading runs no code; give the result of `{tool}`.", file=str(path)
         )
+    return _load_data_file(path, options, sam_warnings)
+
+
+def _load_data_file(path: Path, options: LoadOptions, sam_warnings: list[str]) -> LoadedTemplate:
+    """Load a YAML or JSON file. Its keys show whether it is a template, a CDK manifest or a Serverless service."""
     body = read_bytes(path)
     document = parse(body, str(path))
     sections = members(document.data)
@@ -117,7 +124,8 @@ def _service_name(options: LoadOptions, folder: Path) -> str:
     """Return the stack's name of another service in the same project."""
     names = (each for each in _USUAL_NAMES if each.startswith("serverless.") and each.endswith(DATA_SUFFIXES))
     path = next((folder / each for each in names if os.path.isfile(folder / each)), None)
-    if path is None or not members((source := parse(read_bytes(path), str(path), old_booleans=False)).data):
+    source = parse(read_bytes(path), str(path), old_booleans=False) if path else None
+    if source is None or not members(source.data):
         raise TemplateError("The folder has no serverless.yml.", file=str(folder))
     return load_service(source, folder, replace(options, seed=False)).name
 
@@ -125,7 +133,9 @@ def _service_name(options: LoadOptions, folder: Path) -> str:
 def _template(
     body: bytes, path: Path, options: LoadOptions, document: TemplateDocument | None = None
 ) -> LoadedTemplate:
-    written, text = document or parse(body, str(path)), decoded(body, str(path))
+    """Load a plain template with its includes and nested stacks. `document` is `body`, if that is already parsed."""
+    written = document or parse(body, str(path))
+    text = decoded(body, str(path))
     files = ProjectFiles(path.parent)
     document = with_includes(written, files) if "AWS::Include" in text else written
     document, parameters = with_nested_stacks(document, files, options.parameters, is_read=options.reads_nested)

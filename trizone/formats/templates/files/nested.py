@@ -1,4 +1,7 @@
-"""Finds the files of nested stacks, and puts local files in the place of `AWS::Include`."""
+"""Reads the local files that a CloudFormation template refers to: its nested stacks and each `AWS::Include`.
+
+`nesting.flattened` then joins the nested stacks into their parent.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,10 @@ MAX_NESTED_BYTES: Final = 64 * MAX_BYTES
 def with_nested_stacks(
     document: TemplateDocument, files: ProjectFiles, parameters: Mapping[str, str], *, is_read: bool
 ) -> tuple[TemplateDocument, Mapping[str, str]]:
-    """Return the template with its local nested stacks, and the parameters that are left. Raises TemplateError."""
+    """Return the template with its local nested stacks, and the parameters that are left. Raises TemplateError.
+
+    A parameter that chooses a nested stack's file is used up. Without `is_read`, all nested stacks are left unread.
+    """
     resources = members(members(document.data).get("Resources"))
     if not any(members(each).get("Type") in kinds.NESTED_STACKS for each in resources.values()):
         return document, parameters
@@ -55,6 +61,8 @@ def _read_none(*_: object) -> NestedFile:
 
 
 class _NestedFiles:
+    """A cache of the nested stacks' templates, with a limit on their total size."""
+
     def __init__(self, files: ProjectFiles) -> None:
         self._files = files
         self._documents: dict[str, TemplateDocument] = {}
@@ -66,7 +74,10 @@ class _NestedFiles:
             raise TemplateLimitError(f"The nested templates have more than {MAX_NESTED_BYTES:,} bytes in all.")
 
     def read(self, parent: str, resource: dict[str, Any], chosen: str | None) -> NestedFile:
-        """Read a file of the project that is a template. Raises UnreadError for any other."""
+        """Read the template of the nested stack `resource`, which the file `parent` defines.
+
+        A file that the user has `chosen` wins. Raises UnreadError unless the file is a template within the project.
+        """
         written = chosen or os.path.join(os.path.dirname(parent), self._location(resource))
         name = Path(os.path.relpath(self._files.folder / written, self._files.folder)).as_posix()
         if name not in self._documents:
@@ -78,7 +89,8 @@ class _NestedFiles:
                 raise UnreadError(f"{error.reason}.") from None
             if path is None:
                 raise UnreadError(f"There is no file {name}.")
-            document = parse(body := read_bytes(path), str(path))
+            body = read_bytes(path)
+            document = parse(body, str(path))
             self._count(len(body))
             if not members(members(document.data).get("Resources")):
                 raise UnreadError(f"{name} is not a template with Resources.")
@@ -92,15 +104,19 @@ class _NestedFiles:
         """Return the template's path from its parent's folder."""
         properties = members(resource.get("Properties"))
         location = properties.get("TemplateURL") or properties.get("Location")
-        if isinstance(asset := members(resource.get("Metadata")).get("aws:asset:path"), str):
+        asset = members(resource.get("Metadata")).get("aws:asset:path")
+        if isinstance(asset, str):
             return asset
         location = members(location).get("Fn::Sub", location)
-        if isinstance(location, str) and not re.search(r"://|\$\{|\0", plain := location.removeprefix("file://")):
-            return plain.replace("\\", "/")
+        if isinstance(location, str):
+            plain = location.removeprefix("file://")
+            if not re.search(r"://|\$\{|\0", plain):  # no URL, substitution or NUL
+                return plain.replace("\\", "/")
         match members(location).get("Fn::Join"):
             case ["/", [*_, {"Ref": "S3DeploymentRootKey"}, "stacks", str(name)]]:  # Amplify Gen 1
                 return f"stacks/{name}"
-        if (key := re.search(r"([0-9a-f]{64})\.json", str(location))) and key[1] in self._assets:
+        key = re.search(r"([0-9a-f]{64})\.json", str(location))  # CDK names an asset after its hash
+        if key and key[1] in self._assets:
             return self._assets[key[1]]
         raise UnreadError("Its template is not a local file.")
 
@@ -116,8 +132,8 @@ class _NestedFiles:
 
 
 def _included(node: Any, path: TemplatePath, files: ProjectFiles, work: WorkAllowance) -> Any:
-    """Puts local files in the place of `AWS::Include`, except in resources that are skipped anyway."""
-    work.spend(path, 1, len(node) if isinstance(node, str) else 0)
+    """Return a copy with local files in the place of `AWS::Include`, except in resources that are skipped anyway."""
+    work.spend(path, characters=len(node) if isinstance(node, str) else 0)
     if len(path) > MAX_DEPTH:
         raise TemplateLimitError("The included files nest too deeply.", path[:6])
     if isinstance(node, list):
@@ -125,15 +141,17 @@ def _included(node: Any, path: TemplatePath, files: ProjectFiles, work: WorkAllo
         for at, each in enumerate(node):
             items.add(_included(each, (*path, at), files, work), place_of(node, at))
         return items
-    if not isinstance(node, dict) or (len(path) == 2 and path[0] == "Resources" and not _matters(node)):
+    is_resource = len(path) == 2 and path[0] == "Resources"
+    if not isinstance(node, dict) or (is_resource and not _matters(node)):
         return node
-    result, transform = LinedDict(node), members(node.get("Fn::Transform"))
+    result = LinedDict(node)
+    transform = members(node.get("Fn::Transform"))
     location = members(transform.get("Parameters")).get("Location")
     for key, each in node.items():
         result[key] = _included(each, (*path, key), files, work)
     if transform.get("Name") == "AWS::Include" and isinstance(location, str) and files.find(location):
         content = files.data(location)  # as in AWS, it cannot include another
-        work.spend(path, 0, len(json.dumps(content)))
+        work.spend(path, steps=0, characters=len(json.dumps(content)))
         del result["Fn::Transform"]
         if not isinstance(content, dict) and content is not None and not result:
             return content
@@ -146,4 +164,5 @@ def _included(node: Any, path: TemplatePath, files: ProjectFiles, work: WorkAllo
 
 
 def _matters(resource: dict[str, Any]) -> bool:
+    """Return whether a resource may affect a table or trigger. One without a type may be a table."""
     return any(word in str(resource.get("Type", "Table")) for word in ("Table", "Scaling", "Function", "Mapping"))

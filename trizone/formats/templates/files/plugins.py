@@ -1,4 +1,8 @@
-"""What the plugins of a Serverless service do: their seeds and variables, and warnings for the rest."""
+"""Handles the plugins of a Serverless Framework service, without running any.
+
+It reads the variables of serverless-dotenv-plugin, and the seeds (files of initial items) of serverless-dynamodb.
+Other plugins that may affect tables or triggers get a warning.
+"""
 
 from __future__ import annotations
 
@@ -26,26 +30,35 @@ _EFFECTS: Final = {
 }
 """The remedy for a plugin that may change a table or trigger, by a part of its name."""
 _EMULATORS: Final = ("offline", "local", "client")
+"""Parts of the names of plugins for local development, which Trizone replaces."""
+_MAX_ENTRIES: Final = 100
+"""How many plugins, and how many constructs, are examined."""
 _DOTENV_PLUGIN: Final = "serverless-dotenv-plugin"
 
 
 def _plugin_names(variables: ServerlessVariables) -> list[str]:
     plugins = variables.deep("${self:plugins, null}")
-    return list(map(str, listed(members(plugins).get("modules", plugins))[:100]))
+    names = listed(members(plugins).get("modules", plugins))
+    return [str(name) for name in names[:_MAX_ENTRIES]]
 
 
 def dotenv_variables(variables: ServerlessVariables, files: ProjectFiles, options: LoadOptions) -> dict[str, str]:
     """Return the variables that serverless-dotenv-plugin gives to every function. Raises TemplateError."""
     if _DOTENV_PLUGIN not in _plugin_names(variables):
         return {}
-    settings, environment = members(variables.deep("${self:custom.dotenv, null}")), dict(variables.environment)
+    settings = members(variables.deep("${self:custom.dotenv, null}"))
+    environment = dict(variables.environment)
     stage = environment.get("NODE_ENV") or options.parameters.get("env") or options.stage or "development"
-    usual = (f".env.{stage}.local", f".env.{stage}", *([] if stage == "test" else [".env.local"]), ".env")
+    usual = [f".env.{stage}.local", f".env.{stage}", ".env.local", ".env"]
+    if stage == "test":
+        usual.remove(".env.local")
     names = listed(settings.get("path")) or [f"{settings.get('basePath') or ''}{each}" for each in usual]
     found: dict[str, str] = {}
-    for path in filter(None, map(files.find, map(str, names[:MAX_FILES]))):
-        found |= load_file(path, environment, expands=settings.get("variableExpansion") is not False)
-    if isinstance(included := settings.get("include"), list):
+    for file_name in names[:MAX_FILES]:
+        if path := files.find(str(file_name)):
+            found |= load_file(path, environment, expands=settings.get("variableExpansion") is not False)
+    included = settings.get("include")
+    if isinstance(included, list):
         return {name: value for name, value in found.items() if name in included}
     return {name: value for name, value in found.items() if name not in listed(settings.get("exclude"))}
 
@@ -56,9 +69,10 @@ def plugin_warnings(variables: ServerlessVariables, *, reads_dotenv: bool) -> It
         remedy = next((advice for part, advice in _EFFECTS.items() if part in name), "")
         is_replaced = name == "serverless-dynamodb" or any(part in name for part in _EMULATORS)
         is_replaced |= reads_dotenv and name == _DOTENV_PLUGIN
-        if remedy and not is_replaced and not name.startswith("{"):
+        if remedy and not is_replaced and not name.startswith("{"):  # a mapping, such as an unresolved variable
             yield f"The plugin {name[:100]} is not run, and may change tables or triggers; {remedy}."
-    for name, construct in list(members(variables.attempt("${self:constructs}")).items())[:100]:
+    constructs = members(variables.attempt("${self:constructs}"))
+    for name, construct in list(constructs.items())[:_MAX_ENTRIES]:
         if "dynamodb" in str(members(construct).get("type")):
             yield f"The construct {name[:100]} is a table that its plugin makes; write it into `resources`."
 
@@ -74,23 +88,34 @@ def seed_files(variables: ServerlessVariables, files: ProjectFiles) -> Iterator[
     section = seed_section(variables)
     categories = members(_known(variables.attempt(section.get("seed"))))
     chosen = variables.attempt("${opt:seed, null}")
-    chosen = chosen or _known(variables.attempt(members(variables.attempt(section.get("start"))).get("seed")))
+    if not chosen:
+        start = members(variables.attempt(section.get("start")))
+        chosen = _known(variables.attempt(start.get("seed")))
     is_choice = isinstance(chosen, str) and chosen not in ("true", "false")
-    for category in map(str.strip, chosen.split(",")) if is_choice else categories:
+    wanted = [each.strip() for each in chosen.split(",")] if is_choice else list(categories)
+    for category in wanted:
         if category not in categories:
             raise TemplateError(f"There is no seed category {category}; choose among {', '.join(categories)}.")
-        for source in _known(members(_known(variables.deep(categories[category]))).get("sources")) or [None]:
-            if not isinstance(table := _known(members(_known(source)).get("table")), str):
-                raise TemplateError(f"The seed category {category} needs `sources`, each with the name of a `table`.")
+        settings = members(_known(variables.deep(categories[category])))
+        sources = _known(settings.get("sources"))
+        incomplete = f"The seed category {category} needs `sources`, each with the name of a `table`."
+        if not sources:
+            raise TemplateError(incomplete)
+        for source in sources:
+            table = _known(members(_known(source)).get("table"))
+            if not isinstance(table, str):
+                raise TemplateError(incomplete)
             if "source" in source or not {"sources", "rawsources"} & source.keys():
                 files.warnings.append(f"A seed of the table {table} loads only files in `sources` or `rawsources`.")
             for name in (*listed(source.get("sources")), *listed(source.get("rawsources"))):
-                if (path := files.find(str(_known(name)).lstrip("/"))) is None:
+                path = files.find(str(_known(name)).lstrip("/"))
+                if path is None:
                     raise TemplateError(f"The seed file {name} of the table {table} does not exist.")
                 yield table, path
 
 
 def _known(value: Any) -> Any:
+    """Return a seed setting unchanged. Raises TemplateError if it is an unresolved variable."""
     if is_unresolved(value):
         raise TemplateError(f"The seeds cannot be read. {value[UNRESOLVED][1]}.")
     return value

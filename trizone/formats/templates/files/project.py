@@ -1,4 +1,4 @@
-"""The folder of a template's project, and what tells that project from others."""
+"""Finds the project that a template belongs to, and computes fingerprints that tell it from other projects."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from trizone.formats.templates.files.reading import read_bytes
 
 
 def project_folder(folder: Path) -> Path:
-    """Return the folder of the sources, for that of a template which may be the output of `sam build`."""
+    """Return the project's folder for a template in `folder`. They differ only for the output of `sam build`."""
     real = folder.resolve()
     return real.parent.parent if real.parent.name == ".aws-sam" else folder
 
@@ -22,10 +22,12 @@ def fingerprints(folder: Path) -> list[str]:
     """Return hashes of where the project is: on this machine, and in its Git repository if that has an origin."""
     real = project_folder(folder).resolve()
     places = [str(real)]
-    for root in [each for each in (real, *real.parents) if os.path.isfile(each / ".git" / "config")][:1]:
+    root = next((each for each in (real, *real.parents) if os.path.isfile(each / ".git" / "config")), None)
+    if root is not None:
         with suppress(TemplateError):
             config = read_bytes(root / ".git" / "config").decode(errors="replace")
             if origin := re.search(r'\[remote "origin"\][^\[]*?\burl *= *(\S+)', config):
-                repository = re.split("[/:]", origin[1].rstrip("/").removesuffix(".git"))[-2:]  # by SSH or HTTPS
+                url = origin[1].rstrip("/").removesuffix(".git")
+                repository = re.split("[/:]", url)[-2:]  # its owner and name, which SSH and HTTPS URLs share
                 places.append(f"{repository} {real.relative_to(root)}")
     return [hashlib.sha256(os.fsencode(each)).hexdigest()[:16] for each in places]

@@ -1,4 +1,4 @@
-"""Reads a template's file, and within bounds the files that it names."""
+"""What all template loaders share: their options, their result, and limited access to the project's files."""
 
 from __future__ import annotations
 
@@ -15,38 +15,42 @@ from trizone.formats.templates.kinds import DATA_SUFFIXES
 
 MAX_FILES: Final = 200
 MAX_TOTAL_BYTES: Final = 4 * MAX_BYTES
+_MAX_STACK_NAME: Final = 128
 
 
 @dataclass(frozen=True)
 class LoadOptions:
-    """`stack` chooses in a `cdk.out` folder. `stage`, `region` and `environment` are for Serverless's variables.
-
-    So are `outputs`, which gives a stack's if it exists, and `composed`, the parameters from Serverless Compose.
-    `sam_env` chooses an environment of samconfig.toml, and `seed` asks for the seeds of a service.
-    `is_earlier_reading` reads that file and `.env` files as Trizone did up to 0.5. `endpoint` is for advice.
-    """
+    """The options for loading a template. `stage`, `region` and `environment` supply Serverless's variables."""
 
     stack: str | None = None
+    """The stack to choose in a `cdk.out` folder."""
     stage: str | None = None
     region: str | None = None
     account_id: str = "000000000000"
     parameters: Mapping[str, str] = field(default_factory=dict)
     environment: Mapping[str, str] = field(default_factory=dict)
     sam_env: str | None = None
+    """The environment of samconfig.toml to apply."""
     seed: bool = False
+    """Whether to find a Serverless service's seeds: the files with its tables' initial items."""
     reads_nested: bool = True
     outputs: Callable[[str], Mapping[str, str] | None] = lambda _stack: None
+    """Returns a deployed stack's outputs, or None if there is no such stack. Serverless's `${cf:…}` reads them."""
     composed: Mapping[str, Any] = field(default_factory=dict)
+    """The parameters from Serverless Compose."""
     is_earlier_reading: bool = False
+    """Whether to read samconfig.toml and `.env` files as Trizone did up to 0.5."""
     endpoint: str = "http://127.0.0.1:8000"
+    """The cluster's URL, which appears only in error messages."""
 
 
 @dataclass(frozen=True)
 class LoadedTemplate:
-    """`body` and `parameters` are for the API. `document` has the same paths, with their files and lines.
+    """A template that is ready to deploy as the stack `name`.
 
+    `body` and `parameters` are sent to the API. `document` is the parsed template, with the files and lines for errors.
     `seeds` has each table's name with a file of its items. It is None if the project has seeds that were not asked for.
-    Unless it `has_settings`, the earlier reading gives the same.
+    `has_settings` says that samconfig.toml or `.env` files may apply. Only then does `is_earlier_reading` matter.
     """
 
     body: str
@@ -61,13 +65,15 @@ class LoadedTemplate:
 
 
 def stack_name(text: str) -> str:
-    """The nearest name that CloudFormation allows."""
+    """Return the nearest stack name that CloudFormation allows."""
     name = re.sub("[^A-Za-z0-9]+", "-", text).strip("-")
-    return (name if name[:1].isalpha() else f"stack-{name}").rstrip("-")[:128]
+    if not name[:1].isalpha():
+        name = f"stack-{name}"
+    return name.rstrip("-")[:_MAX_STACK_NAME]
 
 
 def read_bytes(path: Path) -> bytes:
-    """Enough to see that a file is too large, even in UTF-16."""
+    """Read a file, but no more than shows that it exceeds `MAX_BYTES`, even in UTF-16. Raises TemplateError."""
     try:
         with path.open("rb") as file:
             return file.read(2 * MAX_BYTES + 3)
@@ -76,7 +82,11 @@ def read_bytes(path: Path) -> bytes:
 
 
 class ProjectFiles:
-    """A template may name data files of its project: its Git repository, or else its folder or the current one."""
+    """The files that a template in `folder` may refer to.
+
+    They must be under `root`: the template's Git repository, else the current folder if it contains the template, else
+    the template's own folder.
+    """
 
     def __init__(self, folder: Path, *, old_booleans: bool = True) -> None:
         self.folder = folder
@@ -97,21 +107,24 @@ class ProjectFiles:
         return files
 
     def find(self, name: str) -> Path | None:
-        """None unless it is a regular file."""
-        if not os.path.isfile(path := self.folder / name):
+        """Return the path of a regular file, or None. Raises TemplateError if the file is outside the project."""
+        path = self.folder / name
+        if not os.path.isfile(path):
             return None
         if not path.resolve().is_relative_to(self.root):
             raise TemplateError(f"{name} is outside the project {self.root}")
-        return Path(os.path.normpath(path)) if os.path.realpath(os.path.normpath(path)) == str(path.resolve()) else path
+        normalised = os.path.normpath(path)  # this is another file if ".." follows a symbolic link
+        return Path(normalised) if os.path.realpath(normalised) == str(path.resolve()) else path
 
     def data(self, name: str) -> Any:
-        """None if there is no such file."""
+        """Parse a YAML or JSON file, and cache it. Return None if it does not exist. Raises TemplateError."""
         if not name.lower().endswith(DATA_SUFFIXES):
             raise TemplateError(f"{name} is not YAML or JSON, and no code is run")
         if name not in self._read:
             if (path := self.find(name)) is None:
                 return None
-            self._bytes += len(body := read_bytes(path))
+            body = read_bytes(path)
+            self._bytes += len(body)
             if len(self._read) >= MAX_FILES or self._bytes > MAX_TOTAL_BYTES:
                 raise TemplateLimitError(
                     f"The template names more than {MAX_FILES} files or {MAX_TOTAL_BYTES:,} bytes."

@@ -1,4 +1,7 @@
-"""Reads the settings of `sam deploy` from samconfig.toml or its YAML form, as the SAM CLI does."""
+"""Reads the settings of `sam deploy` from samconfig.toml or its YAML form, as the SAM CLI does.
+
+The file has a section for each environment, such as `default` or `prod`. The option --sam-env chooses one.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +20,8 @@ from trizone.formats.templates.parameters import as_text
 
 MAX_LEVELS: Final = 10
 
+_STEPS_PER_FILE: Final = 1_000
+"""What opening an included file costs of the `WorkAllowance`."""
 _NAMES: Final = ("samconfig.toml", "samconfig.yaml", "samconfig.yml")
 _COMMANDS: Final = ("global", "deploy")
 _APPLIED: Final = ("stack_name", "parameter_overrides", "tags")
@@ -24,10 +29,11 @@ _VALUE: Final = r""""(?:\\.|[^"\\])*+"|'(?:\\.|[^'\\])*+'|(?:\\.|[^\s"\\])*+"""
 _PAIR: Final = re.compile(
     rf"""(?:ParameterKey=([^\s,]++),ParameterValue=|("[^"=]++"|'[^'=]++'|[^\s="']++)=)({_VALUE}),?|\S++"""
 )
+"""Matches ParameterKey=KEY,ParameterValue=VALUE (groups 1 and 3), KEY=VALUE (groups 2 and 3), or any other word."""
 
 
 class SamSettings(NamedTuple):
-    """What one environment says. A text is "" if it says nothing."""
+    """The settings of one environment. Those that it lacks are empty."""
 
     stack_name: str
     region: str
@@ -39,23 +45,30 @@ class SamSettings(NamedTuple):
 
 def find_config(project: Path) -> Path | None:
     """Return the file in the project's folder, or else in the current one if the project is below that."""
-    folders = [project, *([Path()] if project.resolve().is_relative_to(Path.cwd()) else [])]
+    folders = [project]
+    if project.resolve().is_relative_to(Path.cwd()):
+        folders.append(Path())
     return next((folder / name for folder in folders for name in _NAMES if os.path.isfile(folder / name)), None)
 
 
 def read_settings(file: Path, environment: str, *, is_earlier_reading: bool = False) -> SamSettings:
-    """Return an environment's settings. Raises TemplateError."""
+    """Return an environment's settings. Raises TemplateError.
+
+    `is_earlier_reading` reads the parameters as Trizone did up to 0.5, without the quirks of the SAM CLI.
+    """
     environments = _environments(file)
     if (settings := environments.get(environment)) is None:
         known = f"choose one of {', '.join(list(environments)[:20])}" if environments else "it has none"
         raise TemplateError(f"There is no environment {environment}; {known}.", file=str(file))
     try:
-        files, warnings = ProjectFiles(file.parent), list(_misplaced(file, environment, settings))
+        files = ProjectFiles(file.parent)
+        warnings = list(_misplaced(file, environment, settings))
         overrides = _PairReader("parameter_overrides", warnings, is_exact=not is_earlier_reading)
         parameters = overrides.read(settings.get("parameter_overrides"), files)
         tags = _PairReader("tags", warnings, is_exact=False).read(settings.get("tags"), files)
-        name, region, template = (_text(settings, key) for key in ("stack_name", "region", "template_file"))
-        template = template or _text(settings, "template")
+        name = _text(settings, "stack_name")
+        region = _text(settings, "region")
+        template = _text(settings, "template_file") or _text(settings, "template")
     except TemplateError as error:
         error.file = error.file or str(file)
         raise
@@ -68,7 +81,8 @@ def unused_settings(file: Path) -> list[str]:
         found = _environments(file)
     except TemplateError as error:
         return [f"{error} It is not applied without --sam-env."]
-    if not (names := [name for name, settings in found.items() if any(map(settings.get, _APPLIED))][:20]):
+    names = [name for name, settings in found.items() if any(map(settings.get, _APPLIED))][:20]
+    if not names:
         return []
     keys = ", ".join(key for key in _APPLIED if any(found[name].get(key) for name in names))
     return [f"{file}: Its settings ({keys}) are not applied; to apply them, add --sam-env {' or '.join(names)}."]
@@ -82,24 +96,27 @@ def _misplaced(file: Path, environment: str, settings: dict[str, Any]) -> Iterat
                 yield f"{environment}.{command}.{key} is ignored; settings go in [{environment}.{command}.parameters]."
     known = (*_APPLIED, "region", "template_file")
     for key in settings:
-        if key not in known and (meant := get_close_matches(key[:40].lower(), known, 1, 0.85)):
+        if key in known:
+            continue
+        if meant := get_close_matches(key[:40].lower(), known, n=1, cutoff=0.85):
             yield f"The setting {key[:100]} is ignored. Did you mean {meant[0]}?"
 
 
 def _environments(file: Path) -> dict[str, dict[str, Any]]:
-    """Return each environment's settings. One of `deploy` replaces that of `global` as a whole."""
-    return {
-        name: {
-            key: value
-            for command in _COMMANDS
-            for key, value in members(members(commands.get(command)).get("parameters")).items()
-        }
-        for name, commands in members(_data(file)).items()
-        if isinstance(commands, dict)
-    }
+    """Return each environment's settings. A setting under `deploy` replaces the one under `global` as a whole."""
+    environments = {}
+    for name, commands in members(_data(file)).items():
+        if isinstance(commands, dict):
+            settings: dict[str, Any] = {}
+            for command in _COMMANDS:
+                section = members(commands.get(command))
+                settings.update(members(section.get("parameters")))
+            environments[name] = settings
+    return environments
 
 
 def _data(file: Path) -> Any:
+    """Parse a TOML, YAML or JSON file. Raises TemplateError."""
     if file.suffix != ".toml":
         return parse(read_bytes(file), str(file), old_booleans=False).data
     try:
@@ -109,24 +126,27 @@ def _data(file: Path) -> Any:
 
 
 def _text(settings: dict[str, Any], key: str) -> str:
-    if isinstance(value := settings.get(key) or "", dict | list):
+    value = settings.get(key) or ""
+    if isinstance(value, dict | list):
         raise TemplateError("This must be a string.", (key,))
     return as_text(value)
 
 
 class _PairReader:
-    """Reads the pairs of one setting. Errors and warnings never quote a value.
+    """The parser of the keys and values in `parameter_overrides` or `tags`. Errors and warnings never quote a value.
 
     If it `is_exact`, it follows the SAM CLI 1.170 also where that includes files, changes values or drops pairs.
     """
 
     def __init__(self, setting: str, warnings: list[str], *, is_exact: bool) -> None:
-        self._path, self._warnings, self._is_exact = (setting,), warnings, is_exact
+        self._path = (setting,)
+        self._warnings = warnings
+        self._is_exact = is_exact
         self._work = WorkAllowance()
 
     def read(self, node: Any, files: ProjectFiles, level: int = 1) -> dict[str, str]:
         """Read a string of pairs, a mapping, the name of a file, or a list of those."""
-        self._work.spend(self._path, 1, len(node) if isinstance(node, str) else 0)
+        self._work.spend(self._path, characters=len(node) if isinstance(node, str) else 0)
         if level > MAX_LEVELS:
             raise TemplateError("The lists or files nest too deeply.", self._path)
         if isinstance(node, list):
@@ -155,6 +175,7 @@ class _PairReader:
         return found
 
     def _exact_value(self, key: str, value: Any) -> str:
+        """Convert a mapping's value to text, as the SAM CLI does."""
         if isinstance(value, bool):
             self._warnings.append(f"As in SAM, the boolean {key[:100]} gets a capital letter; quote it to avoid that.")
         if isinstance(value, list):
@@ -162,19 +183,23 @@ class _PairReader:
         return "" if value is None else _unquoted(str(value))
 
     def _from_file(self, name: str, files: ProjectFiles, level: int) -> dict[str, str]:
-        if not name.endswith((".toml", ".yaml", ".yml", ".json")) or (file := files.find(name)) is None:
+        file = files.find(name) if name.endswith((".toml", ".yaml", ".yml", ".json")) else None
+        if file is None:
             raise TemplateError(f"There is no TOML, YAML or JSON file {name}.", self._path)
-        self._work.spend(self._path, 1_000, file.stat().st_size)
+        self._work.spend(self._path, _STEPS_PER_FILE, file.stat().st_size)
         return self.read(_data(file), files.beside(file), level + 1)
 
     def _from_text(self, text: str) -> dict[str, str]:
         matches = list(_PAIR.finditer(text))
         has_long_form = any(match[1] for match in matches)
-        found, last_key, advice = dict[str, str](), "", 'write a value with spaces as KEY="A B"'
+        found: dict[str, str] = {}
+        last_key = ""
+        advice = 'write a value with spaces as KEY="A B"'
         for match in matches:
             if key := match[1] or match[2]:
                 last_key = _unquoted(key)
-                if self._is_exact and (remedy := _remedy_if_dropped(match, has_long_form=has_long_form)):
+                remedy = _remedy_if_dropped(match, has_long_form=has_long_form)
+                if self._is_exact and remedy:
                     self._warnings.append(f"As in SAM, {last_key[:100]} is dropped; {remedy}.")
                 else:
                     found[last_key] = _unquoted(match[3])
@@ -186,12 +211,13 @@ class _PairReader:
 
 
 def _remedy_if_dropped(pair: re.Match[str], *, has_long_form: bool) -> str:
-    """Return what would make SAM see a pair that it passes over, or "" if it sees it."""
-    if not pair[3]:
+    """Return advice for a pair that SAM ignores, or "" if SAM accepts it."""
+    _, short_key, value = pair.groups()
+    if not value:
         return 'write an empty value as ""'
-    if pair[2] and has_long_form:
+    if short_key and has_long_form:
         return "do not mix KEY=VALUE with ParameterKey=KEY in one string"
-    if pair[2] and pair.start() and pair.string[pair.start() - 1] != " ":
+    if short_key and pair.start() and pair.string[pair.start() - 1] != " ":
         return "put a space before it"
     return ""
 

@@ -1,4 +1,9 @@
-"""Turns a Serverless Framework service into a template, with the logical ids and names that the framework gives."""
+"""Turns a Serverless Framework service into a template, with the logical ids and names that the framework gives.
+
+The CloudFormation template has the service's `resources`, its functions, and a mapping for each DynamoDB stream event.
+`variables.py` resolves the variables, and leaves a mark for each one without a value. Such a mark is an error in a part
+that may hold a table. Any other unresolved part is a "gap", which is left out with a warning.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +39,9 @@ from trizone.formats.templates.tags import add_tags
 MAX_PARTS: Final = 500
 MAX_NAME: Final = 255  # of a logical id
 
+# The framework's defaults.
+_DEFAULT_TIMEOUT_S: Final = 6
+_DEFAULT_MEMORY_MB: Final = 1024
 _STREAM_DEFAULTS: Final = {"BatchSize": 10, "StartingPosition": "TRIM_HORIZON", "Enabled": True}
 _STREAM_MEMBERS: Final = {
     "arn": "EventSourceArn",
@@ -52,7 +60,7 @@ _SECTIONS: Final = ("Resources", "Parameters", "Conditions", "Mappings", "Output
 
 
 def load_service(source: TemplateDocument, folder: Path, options: LoadOptions) -> LoadedTemplate:
-    """`source` is the parsed serverless.yml, and `folder` the one that it is in."""
+    """Compile `source`, the parsed serverless.yml in `folder`, into a template. Raises TemplateError."""
     try:
         return _ServiceCompiler(source, folder, options).compile()
     except TemplateError as error:
@@ -61,19 +69,19 @@ def load_service(source: TemplateDocument, folder: Path, options: LoadOptions) -
 
 
 class _ServiceCompiler:
+    """The state of one service's compilation."""
+
     def __init__(self, source: TemplateDocument, folder: Path, options: LoadOptions) -> None:
-        self._source, self._options = source, options
+        self._source = source
+        self._options = options
         self._files = ProjectFiles(folder, old_booleans=False)
         self._variables = ServerlessVariables(source.data, self._files, options)
         self._gaps: list[TemplateError] = []
-        self._local: dict[str, dict[str, Any]] = {}
+        self._local: dict[str, dict[str, Any]] = {}  # the results of `_local_parts`, by logical id
 
     def compile(self) -> LoadedTemplate:
-        for key in self._source.data:  # plugins add keys of their own, so only near misses are refused
-            if key not in _DEPLOYED and (meant := get_close_matches(key[:20].lower(), _DEPLOYED, 1, 0.85)):
-                raise TemplateError(
-                    f"There is no section {key[:20]}; write {meant[0]}.", (), *self._source.place((key,))
-                )
+        """Return the service's template, with its stack's name, its parameters and all warnings."""
+        self._check_section_names()
         reads_dotenv = self._read_dotenv()
         template = self._resources()
         written = members(template.get("Resources"))
@@ -93,8 +101,7 @@ class _ServiceCompiler:
         for name, own in self._local.items():
             if name in template["Resources"]:
                 template["Resources"][name] = _overlaid(own, template["Resources"][name])
-        service, stage, name = map(self._variables.optional, ("self:service", "sls:stage", "self:provider.stackName"))
-        name = name or f"{service or self._files.folder.resolve().name}-{stage or 'dev'}"
+        name = self._stack_name()
         region = self._known("self:provider.region") if "region" in members(self._known("self:provider")) else None
         warnings = (
             *self._source.warnings,
@@ -107,7 +114,7 @@ class _ServiceCompiler:
         return LoadedTemplate(
             body,
             document,
-            stack_name(str(name)),
+            name,
             self._files.folder,
             parameters,
             region and str(region),
@@ -115,10 +122,30 @@ class _ServiceCompiler:
             has_settings=True,
         )
 
+    def _check_section_names(self) -> None:
+        """Raise TemplateError for a misspelt section. Other unknown keys are allowed, because plugins add their own."""
+        for key in self._source.data:
+            if key in _DEPLOYED:
+                continue
+            if meant := get_close_matches(key[:20].lower(), _DEPLOYED, n=1, cutoff=0.85):
+                file, line = self._source.place((key,))
+                raise TemplateError(f"There is no section {key[:20]}; write {meant[0]}.", file=file, line=line)
+
+    def _stack_name(self) -> str:
+        """Return `provider.stackName`, or else SERVICE-STAGE."""
+        service = self._variables.optional("self:service")
+        stage = self._variables.optional("sls:stage")
+        name = self._variables.optional("self:provider.stackName")
+        if not name:
+            name = f"{service or self._files.folder.resolve().name}-{stage or 'dev'}"
+        return stack_name(str(name))
+
     def _read_dotenv(self) -> bool:
         """Add the variables of the `.env` files to the environment, and return whether the framework reads any."""
-        declared, stage = self._known("self:frameworkVersion"), as_text(self._known("sls:stage"))
-        use_dotenv, real = self._variables.deep(self._known("self:useDotenv")), self._options.environment
+        declared = self._known("self:frameworkVersion")
+        stage = as_text(self._known("sls:stage"))
+        use_dotenv = self._variables.deep(self._known("self:useDotenv"))
+        real = self._options.environment
         if self._options.is_earlier_reading:
             is_read = use_dotenv or as_text(declared).lstrip("^~>= ").startswith("4")
             loaded = earlier_environment(self._files, real, stage) if is_read else None
@@ -129,19 +156,24 @@ class _ServiceCompiler:
         return loaded is not None
 
     def _known(self, variable: str) -> Any:
+        """Return a variable's value, or None if it cannot be resolved."""
         value = self._variables.attempt(f"${{{variable}}}")
         return None if is_unresolved(value) else value
 
     def _of_provider(self, key: str) -> Any:
+        """Return a setting of `provider`, which may be a mark, or None if it is absent."""
         return self._variables.attempt(members(self._known("self:provider")).get(key))
 
     def _parameters(self, declared: dict[str, Any]) -> dict[str, str]:
-        """A parameter whose value cannot be resolved loses its default, so that what needs it fails."""
+        """Return the stack's parameters: those in `provider.stackParameters`, overridden by the user's.
+
+        A parameter whose value cannot be resolved loses its default in `declared`, so that what needs it fails.
+        """
         pairs = [members(each) for each in listed(self._variables.deep(self._of_provider("stackParameters")))]
         found = {str(each.get("ParameterKey")): each.get("ParameterValue") for each in pairs}
-        hidden = any(is_unresolved(each) or is_unresolved(each.get("ParameterKey")) for each in pairs)
+        has_unknown_key = any(is_unresolved(each) or is_unresolved(each.get("ParameterKey")) for each in pairs)
         for key, declaration in declared.items():
-            if hidden or is_unresolved(found.get(key)):
+            if has_unknown_key or is_unresolved(found.get(key)):
                 members(declaration).pop("Default", None)
         given = {
             key: each
@@ -151,25 +183,29 @@ class _ServiceCompiler:
         return {key: as_text(each) for key, each in found.items() if isinstance(each, str | int | float)} | given
 
     def _is_gap(self, value: Any, place: FileLine | None) -> bool:
-        """Notes a whole part that cannot be read, and cannot hold a table."""
+        """Return whether a part is unresolved, and if so record a warning. This is for parts without tables."""
         if is_unresolved(value):
-            self._gaps.append(TemplateError(f"{value[UNRESOLVED][1]}.", (), *(place or (self._source.file, 0))))
+            _, reason = value[UNRESOLVED]
+            file, line = place or (self._source.file, 0)
+            self._gaps.append(TemplateError(f"{reason}.", file=file, line=line))
         return is_unresolved(value)
 
     def _require(self, value: Any, path: TemplatePath, place: FileLine | None) -> None:
-        """For a part that may hold a table, which an update would delete if the part were left out."""
+        """Raise TemplateError if a part is unresolved. If it were left out, an update would delete its tables."""
         if is_unresolved(value):
             name, source = value[UNRESOLVED]
             advice = f"; to do without it, give the parameter {name} an empty value" if name else ""
-            raise TemplateError(f"{source}. This part may hold tables{advice}.", path, *(place or ("", 0)))
+            file, line = place or ("", 0)
+            raise TemplateError(f"{source}. This part may hold tables{advice}.", path, file, line)
 
     def _parts(self, key: str) -> Iterator[dict[str, Any]]:
-        """`resources` and `functions` are mappings, or lists of them."""
+        """Yield the mappings of the section `resources` or `functions`, which has one mapping or a list of them."""
         whole = self._variables.attempt(self._source.data.get(key))
         if len(listed(whole)) > MAX_PARTS:
             raise TemplateLimitError(f"This has more than {MAX_PARTS} parts.", (key,), *self._source.place((key,)))
         for at, each in enumerate(listed(whole)):
-            part, place = self._variables.attempt(each), place_of(whole, at) or self._source.place((key,))
+            part = self._variables.attempt(each)
+            place = place_of(whole, at) or self._source.place((key,))
             if part not in (None, "") and not isinstance(part, dict):
                 raise TemplateError("This must be a mapping, or a list of mappings.", (key,), *place)
             if key == "resources":
@@ -178,21 +214,26 @@ class _ServiceCompiler:
                 yield part
 
     def _resources(self) -> LinedDict:
+        """Merge the parts of the section `resources` into one template."""
         template = LinedDict()
         for part in map(self._variables.deep, self._parts("resources")):
-            for section in (each for each in _SECTIONS if each in part):
-                value, place = part[section], place_of(part, section)
+            for section in _SECTIONS:
+                if section not in part:
+                    continue
+                value = part[section]
+                place = place_of(part, section)
                 if section != "Outputs":
                     self._require(value, (section,), place)
                 if value in (None, "") or self._is_gap(value, place):
                     del part[section]
                 elif not isinstance(value, dict):
-                    raise TemplateError("This must be a mapping.", (section,), *(place or ("", 0)))
+                    file, line = place or ("", 0)
+                    raise TemplateError("This must be a mapping.", (section,), file, line)
             template = _overlaid(template, part)
         return LinedDict(_pseudo_parameters(template))
 
     def _finish(self, template: LinedDict) -> None:
-        """Drops what only adds to resources that the framework makes and Trizone does not, such as log groups."""
+        """Apply `extensions`, and drop what concerns resources that only the framework makes, such as log groups."""
         resources = template["Resources"]
         for name, extension in members(template.pop("extensions", None)).items():
             if name in resources and extension:
@@ -206,18 +247,22 @@ class _ServiceCompiler:
                 resource["DependsOn"] = [each for each in listed(resource["DependsOn"]) if str(each) in resources]
 
     def _tag(self, resources: LinedDict) -> None:
-        """CloudFormation gives a stack's tags to its tables, unless they have the same key."""
-        if self._is_gap(tags := self._of_provider("stackTags"), self._source.place(("provider", "stackTags"))):
+        """Add the stack's tags to its tables, as CloudFormation does. A table's own tags win."""
+        tags = self._of_provider("stackTags")
+        if self._is_gap(tags, self._source.place(("provider", "stackTags"))) or not members(tags):
             return
-        for resource in map(members, resources.values() if members(tags) else ()):
+        for resource in map(members, resources.values()):
             if resource.get("Type") in (kinds.TABLE, kinds.GLOBAL_TABLE):
                 add_tags(resource, self._variables.deep(tags))
 
     def _functions(self, written: dict[str, Any]) -> LinedDict:
-        resources, attempt, deep = LinedDict(), self._variables.attempt, self._variables.deep
+        """Return a resource for each function and each of its stream events. `written` has the other resources."""
+        resources = LinedDict()
+        deep = self._variables.deep
         for part in self._parts("functions"):
             for key in part:
-                function, place = attempt(part[key]), place_of(part, key)
+                function = self._variables.attempt(part[key])
+                place = place_of(part, key)
                 if not isinstance(function, dict) or self._is_gap(function, place):
                     continue
                 prefix = _id_prefix(key)
@@ -233,19 +278,23 @@ class _ServiceCompiler:
         return resources
 
     def _function(self, key: str, function: dict[str, Any]) -> dict[str, Any]:
-        service, stage = self._known("self:service"), self._known("sls:stage")
+        """Return the properties of a function's resource."""
+        service = self._known("self:service")
+        stage = self._known("sls:stage")
+        default_name = f"{service}-{stage}-{key}" if service and stage else None
         properties = {
-            "FunctionName": function.get("name") or (f"{service}-{stage}-{key}" if service and stage else None),
+            "FunctionName": function.get("name") or default_name,
             "Handler": function.get("handler"),
             "Runtime": function.get("runtime") or self._known("self:provider.runtime") or "nodejs",
-            "Timeout": function.get("timeout") or self._known("self:provider.timeout") or 6,
+            "Timeout": function.get("timeout") or self._known("self:provider.timeout") or _DEFAULT_TIMEOUT_S,
             "Code": function.get("module") or ".",  # of the plugin serverless-python-requirements
         }
         return members(self._variables.deep(properties))
 
     def _local_parts(self, key: str, function: dict[str, Any]) -> dict[str, Any]:
         """Return the parts of a function's resource that only the command that runs its handler needs."""
-        deep, paths = self._variables.deep, {}
+        deep = self._variables.deep
+        paths = {}
         for name, layer in members(deep(self._known("self:layers"))).items():
             path = members(layer).get("path") or members(members(layer).get("package")).get("artifact")
             paths[f"{_id_prefix(name)}LambdaLayer"] = path if isinstance(path, str) else None
@@ -259,7 +308,7 @@ class _ServiceCompiler:
             },
             "Environment": {"Variables": self._environment(function)},
             "Layers": deep(function["layers"] if "layers" in function else self._of_provider("layers")),
-            "MemorySize": deep(function.get("memorySize") or self._of_provider("memorySize") or 1024),
+            "MemorySize": deep(function.get("memorySize") or self._of_provider("memorySize") or _DEFAULT_MEMORY_MB),
         }
         metadata: dict[str, Any] = {SERVICE: {**build, "layers": paths}}
         if written := deep(function.get("image")):
@@ -281,8 +330,10 @@ class _ServiceCompiler:
             return {}
 
     def _environment(self, function: dict[str, Any]) -> LinedDict:
+        """Merge the environment variables of the provider, the dotenv plugin and the function. Later ones win."""
         variables = LinedDict()
-        shared, own = members(self._known("self:provider")).get("environment"), function.get("environment")
+        shared = members(self._known("self:provider")).get("environment")
+        own = function.get("environment")
         for part in (self._variables.deep(shared), self._plugin_variables, self._variables.deep(own)):
             if not self._is_gap(part, None):
                 variables.update(members(part))
@@ -292,23 +343,29 @@ class _ServiceCompiler:
     def _streams(
         self, function: dict[str, Any], place: FileLine | None
     ) -> Iterator[tuple[dict[str, Any], FileLine | None]]:
+        """Yield the settings of each of a function's DynamoDB stream events, with its file and line."""
         events = self._variables.attempt(function.get("events"))
         for at, each in enumerate(listed(events)):
-            event, line = self._variables.attempt(each), place_of(events, at) or place
+            event = self._variables.attempt(each)
+            line = place_of(events, at) or place
             if self._is_gap(event, line) or not members(event).get("stream"):
                 continue
             stream = self._variables.deep(event["stream"])
-            stream = stream if isinstance(stream, dict) and not function_of(stream) else {"arn": stream}
-            if stream.get("type", "kinesis" if ":kinesis:" in str(stream.get("arn")) else "dynamodb") == "dynamodb":
+            if not isinstance(stream, dict) or function_of(stream):
+                stream = {"arn": stream}
+            default_type = "kinesis" if ":kinesis:" in str(stream.get("arn")) else "dynamodb"
+            if stream.get("type", default_type) == "dynamodb":
                 yield stream, line
 
 
 def _mapping(stream: dict[str, Any], function: str, resources: dict[str, Any]) -> LinedDict:
+    """Convert a stream event to the properties of an event source mapping. `function` is a logical id."""
     properties = LinedDict({**_STREAM_DEFAULTS, "FunctionName": {"Fn::GetAtt": [function, "Arn"]}})
     for key, name in _STREAM_MEMBERS.items():
         if stream.get(key) is not None:
             properties.put(name, stream[key], place_of(stream, key))
-    table, _, attribute = ".".join(map(str, listed(members(stream.get("arn")).get("Fn::GetAtt")))).partition(".")
+    reference = listed(members(stream.get("arn")).get("Fn::GetAtt"))
+    table, _, attribute = ".".join(map(str, reference)).partition(".")
     if attribute == "Arn" and "StreamSpecification" in members(members(resources.get(table)).get("Properties")):
         properties["EventSourceArn"] = {"Fn::GetAtt": [table, "StreamArn"]}  # as the offline plugins read it
     if response := stream.get("functionResponseType"):
@@ -321,12 +378,16 @@ def _mapping(stream: dict[str, Any], function: str, resources: dict[str, Any]) -
 
 
 def _pattern(pattern: Any) -> Any:
-    """Null is a value in a pattern, so only one with an unresolved variable is left to the resolver."""
+    """Return a filter pattern as JSON text, or as Fn::ToJsonString if it has an unresolved variable to report.
+
+    That function does not suit other patterns: it drops nulls, and null is a value in a pattern.
+    """
     text = json.dumps(pattern, separators=(",", ":"), ensure_ascii=False)
     return {"Fn::ToJsonString": pattern} if UNRESOLVED in text else text
 
 
 def _stream_name(arn: Any) -> str:
+    """Return the end of a mapping's logical id, which the framework derives from the stream's ARN."""
     match arn:
         case {"Fn::GetAtt": [name, *_]} | {"Fn::ImportValue": name} | {"Ref": name}:
             pass
@@ -335,11 +396,13 @@ def _stream_name(arn: Any) -> str:
         case {"Fn::Join": [_, [*_, last]]}:
             name = str(last).rpartition("/")[2]
         case _:
-            name = str(listed(arn[UNRESOLVED])[:1] if is_unresolved(arn) else arn).split("/")[:2][-1]
+            text = str(listed(arn[UNRESOLVED])[:1] if is_unresolved(arn) else arn)
+            name = text.split("/")[1] if "/" in text else text  # the NAME in table/NAME/stream/…
     return _capitalised(re.sub("[^A-Za-z0-9]", "", str(name)))[:100]
 
 
 def _id_prefix(key: str) -> str:
+    """Return the start of the logical ids that the framework gives to a function or layer of this name."""
     return re.sub("[^A-Za-z0-9]", "", _capitalised(key[:MAX_NAME].replace("-", "Dash").replace("_", "Underscore")))
 
 
@@ -348,14 +411,17 @@ def _capitalised(name: str) -> str:
 
 
 def _only_adds(resource: Any) -> bool:
-    """Whether it has no type and is no table. Anything else without a type is refused later."""
+    """Return whether an entry only extends a resource that the framework makes: it has no type, and is no table.
+
+    Anything else without a type is refused later.
+    """
     properties = members(members(resource).get("Properties"))
     is_table = is_unresolved(properties) or "KeySchema" in properties
     return bool(members(resource)) and resource.keys() <= kinds.ATTRIBUTES and not is_table
 
 
 def _overlaid(lower: Any, upper: Any, levels: int = MAX_DEPTH) -> Any:
-    """Merges mappings. Anything else in `upper` replaces what is below it."""
+    """Merge two mappings, up to `levels` deep. Any other value in `upper` replaces the one in `lower`."""
     if not levels:
         return upper
     if not isinstance(lower, dict) or not isinstance(upper, dict) or function_of(lower) or function_of(upper):
@@ -367,7 +433,7 @@ def _overlaid(lower: Any, upper: Any, levels: int = MAX_DEPTH) -> Any:
 
 
 def _pseudo_parameters(node: Any) -> Any:
-    """`#{AWS::Region}`, of the plugin serverless-pseudo-parameters, is a substitution. Changes `node` in place."""
+    """Convert `#{AWS::Region}`, of the plugin serverless-pseudo-parameters, to Fn::Sub. Changes `node` in place."""
     if isinstance(node, str) and "#{AWS::" in node:
         return {"Fn::Sub": node.replace("#{", "${")}
     if isinstance(node, dict | list) and function_of(node) not in ("Fn::Sub", UNRESOLVED):

@@ -1,4 +1,9 @@
-"""Resolves the variables of serverless.yml on demand, such as `${opt:stage, self:provider.stage}`."""
+"""Resolves the variables of serverless.yml on demand, such as `${opt:stage, self:provider.stage}`.
+
+A variable lists choices, and the first that has a value wins; the later ones are its fallbacks. A choice is a literal,
+another variable, or `source(argument):address`, such as `file(a.yml):key`. A user's parameter of that name overrides
+it. A variable without a value can become a mark, {UNRESOLVED: [name, reason]}, which fails only where it is needed.
+"""
 
 from __future__ import annotations
 
@@ -30,25 +35,28 @@ _LOCAL_SOURCES: Final = ("self", "opt", "sls", "env", "param", "file")
 
 
 def is_unresolved(value: object) -> bool:
-    """Whether the value is the mark of a variable that could not be resolved."""
+    """Return whether the value is the mark of a variable that could not be resolved."""
     mark = members(value).get(UNRESOLVED)
     return isinstance(mark, list) and len(mark) == 2
 
 
 class ServerlessVariables:
-    """A variable without a value raises `UnknownValueError`. `used` has the parameters that gave values.
+    """The resolver of one service's variables. A variable without a value raises `UnknownValueError`.
 
-    `environment` is the source of `${env:NAME}`.
+    `used` has the user's parameters that gave values. `environment` is the source of `${env:NAME}`.
     """
 
     def __init__(self, root: dict[str, Any], files: ProjectFiles, options: LoadOptions) -> None:
         self.used: set[str] = set()
-        self._root, self._files, self._options = root, files, options
+        self._root = root
+        self._files = files
+        self._options = options
         self.environment = dict(options.environment)
         self._work = WorkAllowance()
-        self._active: list[str] = []
-        self._copying: list[int] = []
-        self._deferred: dict[str, Any] | None = None  # while fallbacks come first: other stacks' values, by variable
+        self._active: list[str] = []  # the variables that are being resolved, to detect cycles
+        self._copying: list[int] = []  # likewise, the ids of the containers that `deep` is in
+        self._deferred: dict[str, Any] | None = None
+        """The values from other stacks that `_fallback_first` has set aside, by name. None while they may be used."""
 
     @property
     def stage(self) -> str:
@@ -59,14 +67,15 @@ class ServerlessVariables:
         return self._options.region or as_text(self.at("provider", "region") or "us-east-1")
 
     def at(self, *path: str) -> Any:
-        """A value of the configuration, or None. Its members are not resolved yet."""
+        """Return the value at `path` in serverless.yml, or None. Its members are not resolved yet."""
         return self._below(self._root, path)
 
     def shallow(self, node: Any) -> Any:
+        """Resolve the variables in a string. Return any other value as it is."""
         return self._interpolate(node) if isinstance(node, str) and "${" in node else node
 
     def attempt(self, node: Any) -> Any:
-        """As `shallow`, but a failure becomes a mark in the template, which fails only where it is needed."""
+        """Resolve like `shallow`, but return a mark instead of raising. Only TemplateLimitError is raised."""
         self._work.spend(())
         try:
             return self.shallow(node)
@@ -87,8 +96,9 @@ class ServerlessVariables:
             return None
 
     def deep(self, node: Any) -> Any:
+        """Return a copy in which the variables at every depth are resolved, or are marks."""
         node = self.attempt(node)
-        self._work.spend((), 0, len(str(node)) if isinstance(node, str) or is_unresolved(node) else 0)
+        self._work.spend((), steps=0, characters=len(str(node)) if isinstance(node, str) or is_unresolved(node) else 0)
         if not isinstance(node, dict | list) or is_unresolved(node):
             return node
         if id(node) in self._copying or len(self._copying) > MAX_DEPTH // 2:
@@ -98,7 +108,7 @@ class ServerlessVariables:
         if isinstance(node, dict):
             copy = LinedDict()
             for key, each in node.items():
-                self._work.spend((), 0, len(key))
+                self._work.spend((), steps=0, characters=len(key))
                 copy.put(key, self._member(each, place_of(node, key)), place_of(node, key))
         else:
             copy = LinedList()
@@ -108,6 +118,7 @@ class ServerlessVariables:
         return copy
 
     def _member(self, node: Any, place: FileLine | None) -> Any:
+        """Resolve a mapping's member with `deep`, and add its file and line to an error."""
         try:
             return self.deep(node)
         except TemplateLimitError as error:
@@ -116,22 +127,26 @@ class ServerlessVariables:
             raise
 
     def _below(self, node: Any, path: tuple[str, ...] | list[str]) -> Any:
+        """Follow `path` from `node`, and resolve the variables on the way. Return None if a step is missing."""
         for step in path:
             node = self.shallow(node)
             if isinstance(node, list):
-                node = node[int(step)] if re.fullmatch("[0-9]{1,9}", step) and int(step) < len(node) else None
+                is_index = re.fullmatch("[0-9]{1,9}", step) and int(step) < len(node)
+                node = node[int(step)] if is_index else None
             else:
                 node = members(node).get(step)
         return self.shallow(node)
 
     def _interpolate(self, text: str) -> Any:
-        self._work.spend((), 1, len(text) * 4)
-        parts, done = [], 0
+        """Replace the variables in a string. If it is a single variable, return that value with its own type."""
+        self._work.spend((), characters=len(text) * 4)
+        parts = []
+        done = 0
         while match := _START.search(text, done):
             end = next((at for at in _outermost(text, match.end()) if text[at] == "}"), None)
             if end is None:
                 raise TemplateError(f"The variable in {text[:80]} has no closing brace.")
-            if match[1]:
+            if match[1]:  # escaped with a backslash
                 value = text[match.start() + 1 : end + 1]
             else:
                 value = self._variable(text[match.end() : end])
@@ -139,12 +154,13 @@ class ServerlessVariables:
                     return value
                 if value is None or isinstance(value, dict | list):
                     raise TemplateError(f"{text[match.start() : end + 1]} is part of a string, but is not text.")
-            self._work.spend((), 1, len(as_text(value)))
+            self._work.spend((), characters=len(as_text(value)))
             parts += [text[done : match.start()], as_text(value)]
             done = end + 1
         return "".join([*parts, text[done:]])
 
     def _variable(self, expression: str) -> Any:
+        """Resolve the text between a variable's braces, and refuse cycles."""
         if expression in self._active or len(self._active) > MAX_DEPTH // 2:
             raise TemplateError(f"The variable ${{{expression[:80]}}} refers to itself, or is nested too deeply.")
         self._active.append(expression)
@@ -156,22 +172,26 @@ class ServerlessVariables:
     def _fallback_first(self, expression: str) -> Any:
         """Resolve a variable without other stacks' outputs and Compose's parameters, and only if that fails with them.
 
-        Earlier versions knew neither, so a deployed table may have its name from a fallback.
+        Earlier versions of Trizone knew neither, so a deployed table may have its name from a fallback.
         """
-        outer, deferred = self._deferred, dict[str, Any]()
+        outer = self._deferred
+        deferred: dict[str, Any] = {}
         self._deferred = deferred
         try:
             value = self._first_with_value(expression)
         except UnknownValueError:
             if outer is not None:
                 outer |= deferred
-            if outer is not None or not deferred:
+                raise  # the enclosing variable tries its own fallbacks first
+            if not deferred:
                 raise
             self._deferred = None
             return self._first_with_value(expression)
         finally:
             self._deferred = outer
-        for name in (name for name, real in deferred.items() if real != value and not is_unresolved(real)):
+        for name, real in deferred.items():
+            if real == value or is_unresolved(real):
+                continue
             self._warn(f"The fallback of {name} is used. It has another value here; give that as the parameter {name}.")
         return value
 
@@ -180,8 +200,10 @@ class ServerlessVariables:
             self._files.warnings.append(warning)
 
     def _first_with_value(self, expression: str) -> Any:
+        """Return the value of the first choice that has one. If none has, raise the first choice's error."""
         commas = [at for at in _outermost(expression, 0) if expression[at] == ","]
-        first, remote = None, ""
+        first_error: UnknownValueError | None = None
+        remote = ""  # the previous choice, if it failed because only AWS or a plugin has its value
         for start, end in zip([-1, *commas], [*commas, len(expression)], strict=True):
             self._work.spend(())
             choice = expression[start + 1 : end].strip()
@@ -197,47 +219,58 @@ class ServerlessVariables:
                 try:
                     return self.shallow(choice)
                 except UnknownValueError as error:
-                    first = first or error
+                    first_error = first_error or error
                     continue
             colon = next((at for at in _outermost(choice, 0) if choice[at] == ":"), len(choice))
-            if not (match := _SOURCE.fullmatch(choice[:colon])) or match[1] == choice:
+            match = _SOURCE.fullmatch(choice[:colon])
+            if not match or match[1] == choice:
                 return number_or_text(choice)
             source = match[1]
-            argument, address = (
-                as_text(self.shallow((each or "").strip())).strip("'\"") for each in (match[2], choice[colon + 1 :])
-            )
-            name = source + (f"({argument})" if argument else "") + (f":{address}" if address else "")
-            if (value := self._given(name)) is not None or (
-                value := self._look_up(source, argument, address)
-            ) is not None:
+            argument = self._unquoted(match[2] or "")
+            address = self._unquoted(choice[colon + 1 :])
+            name = f"{source}({argument})" if argument else source
+            if address:
+                name += f":{address}"
+            if (given := self._given(name)) is not None:
+                return given
+            if (value := self._look_up(source, argument, address)) is not None:
                 return value
             if (value := self._from_other_stack(source, argument, address)) is not None:
                 if self._deferred is None:
                     return self.shallow(value) if source == "param" else value
                 self._deferred[name[:255]] = self._composed(value) if source == "param" else value
             remote = "" if source in _LOCAL_SOURCES or value is not None else name[:255]
-            first = first or UnknownValueError(
+            first_error = first_error or UnknownValueError(
                 name, f"Trizone cannot resolve {name}: {self._why(source, argument, address)}", ()
             )
-        assert first
-        raise first
+        assert first_error
+        raise first_error
+
+    def _unquoted(self, text: str) -> str:
+        """Resolve the argument or address of a choice, and remove the quotes around it."""
+        return as_text(self.shallow(text.strip())).strip("'\"")
 
     def _why(self, source: str, argument: str, address: str) -> str:
+        """Explain why a choice has no value."""
         if source == "file" and not self._files.find(argument):
             return "there is no such file"
         if _STACK.match(source):
-            if (outputs := self._options.outputs(stack := address.partition(".")[0])) is None:
+            stack = address.partition(".")[0]
+            outputs = self._options.outputs(stack)
+            if outputs is None:
                 return "no stack here has that output, so deploy its stack first"
             others = f"only {', '.join(sorted(outputs))[:1_000]}" if outputs else "nor any other"
             return f"the stack {stack} has no such output, {others}"
         return "it is not set" if source in _LOCAL_SOURCES else "it comes from AWS or a plugin"
 
     def _given(self, name: str) -> str | None:
+        """Return the user's parameter of this name, if there is one, and record its use."""
         if name in self._options.parameters:
             self.used.add(name)
         return self._options.parameters.get(name)
 
     def _look_up(self, source: str, argument: str, address: str) -> Any:
+        """Return a choice's value from the service, its files or the options, or None."""
         path = address.split(".") if address else []
         match source, address:
             case "self", "service" | "service.name":
@@ -272,10 +305,11 @@ class ServerlessVariables:
         return None
 
     def _from_other_stack(self, source: str, argument: str, address: str) -> Any:
-        """Return a stack's output, or a parameter from Compose, which may still have variables."""
+        """Return a stack's output, or a parameter from Serverless Compose, which may still have variables."""
         if source.partition(".")[0] != "cf":
             return self._options.composed.get(address) if source == "param" else None
-        (stack, _, key), region = address.partition("."), argument or source.partition(".")[2]
+        stack, _, key = address.partition(".")
+        region = argument or source.partition(".")[2]
         value = (self._options.outputs(stack) or {}).get(key)
         if value is not None and self._deferred is None and region not in ("", self.region):
             self._warn(f"The stack {stack} is meant for {region}; the one in {self.region} is used.")
@@ -283,7 +317,8 @@ class ServerlessVariables:
 
     def _composed(self, written: Any) -> Any:
         """Return the value that a deferred parameter from Compose would have."""
-        deferred, self._deferred = self._deferred, None
+        deferred = self._deferred
+        self._deferred = None
         try:
             return self.attempt(written)
         finally:
@@ -295,11 +330,12 @@ class ServerlessVariables:
         except TemplateError as error:
             if error.file or isinstance(error, TemplateLimitError):
                 raise
-            variable = f"file({name})" + (address and f":{address}")
+            variable = f"file({name}):{address}" if address else f"file({name})"
             raise UnknownValueError(variable, f"Trizone cannot resolve {variable}: {error.reason}", ()) from None
         return self._below(data, path)
 
     def _parameter(self, name: str) -> Any:
+        """Return the value of `${param:NAME}`: the user's, else the stage's, else the default stage's, else None."""
         if (value := self._given(name)) is not None:
             return value
         for stage in (self.stage, "default"):
@@ -310,8 +346,9 @@ class ServerlessVariables:
 
 
 def _outermost(text: str, start: int) -> Iterator[int]:
-    """The positions that are not inside quotes, parentheses or another variable."""
-    depth, quote = 0, ""
+    """Yield the positions that are not inside quotes, parentheses or another variable."""
+    depth = 0
+    quote = ""
     for at in range(start, len(text)):
         character = text[at]
         if quote:
@@ -321,6 +358,7 @@ def _outermost(text: str, start: int) -> Iterator[int]:
         elif character in "{(":
             depth += 1
         elif depth:
-            depth -= character in "})"
+            if character in "})":
+                depth -= 1
         else:
             yield at
