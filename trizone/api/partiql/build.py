@@ -1,4 +1,8 @@
-"""Builds a statement from its syntax tree, bottom-up and without recursion."""
+"""Builds a PartiQL statement from the syntax tree of `grammar.py`, bottom-up and without recursion.
+
+Expressions first become *terms* (`terms.py`). The enclosing clause then makes each a path, a value or a condition.
+Values are not stored in the statement: each gets a numbered *slot*, which is filled for every request.
+"""
 
 from __future__ import annotations
 
@@ -33,14 +37,14 @@ from trizone.dynamo.expressions.paths import check_apart
 from trizone.dynamo.strict import StrictRule
 
 OPERATORS_MAX = 300
-"""As in an expression. It bounds how deep the trees are that evaluators walk."""
+"""The limit on a statement's operators, as in an expression. It bounds the depth of the trees that evaluators walk."""
 _EMPTY_NAME = "Path component cannot be an empty string"
 
 _Children: TypeAlias = list[Any]
 
 
 def build(syntax: Tree[Token], slots: Slots) -> tuple[statements.Statement, int]:
-    """The statement and its number of parameters; values go to `slots`. Raises ValidationException."""
+    """Return the statement and its number of parameters, and add its values to `slots`. Raises ValidationException."""
     builder = _Builder(slots)
     try:
         statement = builder.transform(syntax)
@@ -54,7 +58,10 @@ def build(syntax: Tree[Token], slots: Slots) -> tuple[statements.Statement, int]
 
 
 class _Builder(Transformer_NonRecursive[Token, Any]):
-    """One method per grammar rule, called with the results of its children."""
+    """A Lark transformer with one method per grammar rule.
+
+    Each method gets the results of the rule's children as `parts`, with None for an optional child that is absent.
+    """
 
     def __init__(self, slots: Slots) -> None:
         super().__init__(visit_tokens=False)
@@ -118,6 +125,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         return None
 
     def projection(self, parts: _Children) -> tuple[tree.Projection | None, tuple[str, ...], str]:
+        """Return the paths, their column names, and an error message or "". DynamoDB reports that error later."""
         columns: dict[str, tree.Path] = {}
         for term in parts:
             if not isinstance(term, Attribute):
@@ -215,10 +223,12 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         return self._test(parts[0], kind(left, right))
 
     def _test(self, first: Term, condition: tree.Condition) -> Test:
+        """Count one operator, and wrap its condition as a term at the position of its `first` operand."""
         self._count()
         return Test(condition, first.token)
 
     def _count(self) -> None:
+        """Count one operator against `OPERATORS_MAX`."""
         self._operators += 1
         if self._operators > OPERATORS_MAX:
             raise validation(f"The expression contains too many operators; operator count: {self._operators}")
@@ -234,6 +244,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         return self.arithmetic([parts[0], "*", parts[1]])
 
     def signed(self, parts: _Children) -> Term:
+        """Fold a sign into a number. Before any other term it becomes a unary `Sum`, which is refused later."""
         sign, term = parts
         if isinstance(term, Scalar) and term.kind == "N":
             negated = str(term.content)[1:] if str(term.content).startswith("-") else f"-{term.content}"
@@ -314,13 +325,14 @@ _INDEX_MAX = 2**31 - 1
 
 
 def _collection(kind: Any, parts: _Children) -> Term:
+    """Build a list or bag, at the position of its opening bracket or else of its first member."""
     opening = [part for part in parts if isinstance(part, Token)]
     members = tuple([part for part in parts if not isinstance(part, Token)])
     return Collection(kind, members, opening[0] if opening else members[0].token)
 
 
 def _unquoted(token: Token) -> str:
-    """The text of a string or name, without its quotes; doubled ones inside stand for one."""
+    """Return the text of a string or name without its quotes. A doubled quote inside stands for one."""
     quote = token[0]
     if quote in "'\"":
         return token[1:-1].replace(quote * 2, quote)
@@ -328,7 +340,7 @@ def _unquoted(token: Token) -> str:
 
 
 def _column(path: tree.Path) -> str:
-    """The name of a projected path in the response: its last name, with the list indexes that follow it."""
+    """Return the name of a projected path in the response: its last name, with the list indexes that follow it."""
     name = ""
     for step in path.steps:
         name = step if isinstance(step, str) else f"{name}[{step}]"
@@ -336,6 +348,7 @@ def _column(path: tree.Path) -> str:
 
 
 def _source(names: Sequence[Token], write: bool = False) -> statements.TableReference:
+    """Validate and return the table and optional index that a statement names."""
     parts = [_unquoted(name) for name in names]
     if len(parts) > 2:
         raise validation("A path may contain at most 2 components in the FROM clause")

@@ -1,4 +1,7 @@
-"""Converts projected items to the rows of a SELECT. Each path is a column, named by its last step."""
+"""Converts the items from storage nodes to the result rows of a PartiQL SELECT.
+
+Each selected path is a column, named by its last step: `SELECT a.b` returns rows with a top-level attribute `b`.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +16,15 @@ from trizone.dynamo.values import Item, dump
 
 
 def has_columns(select: Select) -> bool:
-    """Whether items need conversion to rows. They do not if every path is a top-level attribute."""
+    """Return whether items need conversion to rows. They do not if every path is a top-level attribute."""
     return any(len(path.steps) > 1 for path in select.projection or ())
 
 
 def node_projection(select: Select) -> tree.Projection | None:
-    """The projection sent to nodes: whole attributes if there are columns, since projection compacts lists."""
+    """Return the projection to send to storage nodes, or None for all attributes.
+
+    It names only top-level attributes, because projecting a list element would change its index.
+    """
     if select.projection is None:
         return None
     names = dict.fromkeys(str(path.steps[0]) for path in select.projection)
@@ -26,7 +32,7 @@ def node_projection(select: Select) -> tree.Projection | None:
 
 
 def rows(select: Select, items: Sequence[bytes]) -> bytes:
-    """The rows as JSON, separated by commas; `items` are the nodes', JSON separated by commas."""
+    """Return the result rows as comma-separated JSON. Each element of `items` holds items in the same format."""
     together = b",".join(items)
     if not together or not has_columns(select):
         return together

@@ -1,4 +1,8 @@
-"""Compiles terms to conditions, with the same trees and checks as a ConditionExpression or FilterExpression."""
+"""Compiles PartiQL conditions to the trees of a ConditionExpression or FilterExpression, with the same checks.
+
+`build.py` calls it with *terms*, the parsed expressions of `terms.py`. A value may be a `?` parameter, so the tree
+refers to it by a numbered *slot*. Checks of values are added to `Slots.checks`, and run for each request.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from trizone.dynamo.expressions import tree, types
 from trizone.dynamo.expressions.paths import check_depth, shown
 
 CHOICES_MAX = 100
-"""Operands of IN."""
+"""The limit on the choices of IN."""
 
 # The types that IS can ask for, by the names that PartiQL has for them, and DynamoDB's tag.
 _TYPES = {
@@ -69,13 +73,13 @@ _OPERAND_FUNCTIONS = {"size": 1}
 
 
 class Conditions:
-    """Makes conditions; values go to `slots`. Methods raise ValidationException or MalformedError."""
+    """The compiler of one statement's conditions. Methods raise ValidationException or MalformedError."""
 
     def __init__(self, slots: Slots) -> None:
         self._slots = slots
 
     def condition(self, term: Term) -> tree.Condition:
-        """The condition that a term stands for."""
+        """Compile a term that must be a condition."""
         if isinstance(term, Test):
             return term.condition
         if isinstance(term, FunctionCall):
@@ -85,7 +89,7 @@ class Conditions:
         raise malformed("Unexpected term")
 
     def compare(self, operator: str, left: Term, right: Term) -> tree.Condition:
-        """`left operator right`; a function may be compared with TRUE or FALSE."""
+        """Compile `left operator right`. A condition may be compared with TRUE or FALSE."""
         for one, other in ((left, right), (right, left)):
             if isinstance(other, Scalar) and other.kind == "BOOL" and self._is_condition(one):
                 return self._equals(operator, self.condition(one), bool(other.content))
@@ -98,7 +102,7 @@ class Conditions:
         return tree.Compare(operator, a, b)  # type: ignore[arg-type]  # the grammar has no others
 
     def between(self, operand: Term, low: Term, high: Term) -> tree.Condition:
-        """`operand BETWEEN low AND high`."""
+        """Compile `operand BETWEEN low AND high`."""
         value, lower, upper = self.operand(operand), self.operand(low), self.operand(high)
         _check_distinct("BETWEEN", value, lower, upper)
         for each in (value, lower, upper):
@@ -108,7 +112,7 @@ class Conditions:
         return tree.Between(value, lower, upper)
 
     def is_in(self, operand: Term, choices: Term) -> tree.Condition:
-        """`operand IN [a, b]`, in any kind of brackets."""
+        """Compile `operand IN [a, b]`, in any kind of brackets."""
         members = choices.members if isinstance(choices, Collection) else (choices,)
         if not members or len(members) > CHOICES_MAX:
             raise validation(
@@ -121,7 +125,7 @@ class Conditions:
         return tree.In(value, others)
 
     def is_type(self, operand: Term, type_name: str) -> tree.Condition:
-        """`operand IS type`."""
+        """Compile `operand IS type`."""
         path = self._path("IS", operand)
         if type_name == "MISSING":
             return tree.AttributeNotExists(path)
@@ -135,7 +139,7 @@ class Conditions:
         return tree.AttributeType(path, self._type(_TYPES[type_name], operand))
 
     def operand(self, term: Term) -> tree.Operand:
-        """An operand of a condition: a path, a value, or a size."""
+        """Compile an operand of a condition: a path, a value, or a size."""
         if isinstance(term, Attribute):
             return checked(term.path)
         if isinstance(term, FunctionCall):
@@ -159,11 +163,13 @@ class Conditions:
         return isinstance(term, Test) or (isinstance(term, FunctionCall) and term.name != "size")
 
     def _equals(self, operator: str, condition: tree.Condition, wanted: bool) -> tree.Condition:
+        """Compile the comparison of a condition with the boolean `wanted`."""
         if operator not in ("=", "<>", "!="):
             raise validation(types.wrong_operand(operator, "BOOL"))
         return condition if (operator == "=") is wanted else tree.Not(condition)
 
     def _type(self, kind: str, term: Term) -> tree.Value:
+        """Return a new slot that holds the type tag `kind` as a string."""
         return self._slots.value(Scalar("S", kind, term.token))
 
     def _call(self, call: FunctionCall) -> tree.Condition:
@@ -186,6 +192,7 @@ class Conditions:
         return tree.AttributeType(path, operand)
 
     def _two_operands(self, call: FunctionCall) -> tree.Condition:
+        """Compile a call of `contains` or `begins_with`."""
         first, second = self.operand(call.arguments[0]), self.operand(call.arguments[1])
         _check_distinct(call.name, first, second)
         if call.name == "contains":
@@ -202,7 +209,7 @@ class Conditions:
         return checked(term.path)
 
     def _require(self, operand: tree.Operand, allowed: frozenset[str], function: str) -> None:
-        """The operand must have one of these types, as far as that can be known without the item."""
+        """Require one of the allowed types of the operand, as far as that can be known without the item."""
         if isinstance(operand, tree.Value):
             self._slots.checks.append(types.operand_type(operand.slot, allowed, function))
         elif isinstance(operand, tree.Size) and "N" not in allowed:
@@ -210,7 +217,7 @@ class Conditions:
 
 
 def unsupported_operator(operator: str) -> Exception:
-    """The error for arithmetic or LIKE in a condition."""
+    """Return the error for arithmetic or LIKE in a condition."""
     return validation(f"Unsupported operator in Condition Expression. Operator: {operator}")
 
 

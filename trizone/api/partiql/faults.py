@@ -1,8 +1,15 @@
-"""PartiQL syntax errors with DynamoDB's messages.
+"""Translates the syntax errors of the Lark parser in `grammar.py` into DynamoDB's PartiQL error messages.
 
 DynamoDB's parser distinguishes a few kinds of error. The kind follows from the unexpected token, the previous token and
 the expected tokens. Messages: the Parity Suite, AWS's fidelity tests, and the
 measurements that other servers of the API note in their parsers.
+
+A token's *kind* is the name of its terminal in the grammar. The helpers share these arguments:
+
+    kind      the kind of the unexpected token
+    before    the kinds of the last two symbols that were parsed
+    accepted  the kinds that the parser would have accepted
+    kinds     the kinds of all tokens of the statement
 """
 
 from __future__ import annotations
@@ -45,6 +52,7 @@ _NO_KEYWORDS = frozenset(
         "_CLOSE_BAG",
     ]
 )
+"""The kinds of names, literals and punctuation."""
 _JOINS = frozenset({",", "join", "inner", "left", "right", "full", "cross"})
 _CLAUSES = {"group": "GROUP BY", "having": "HAVING", "offset": "OFFSET"}
 _ONE_TABLE = "Only select from a single table or index is supported."
@@ -61,18 +69,19 @@ _EXPRESSIONS = {
 
 
 def malformed(detail: str = "") -> ApiError:
-    """The statement cannot be read. The text ends with the colon where DynamoDB has no detail to give."""
+    """Return the error for a syntax error. As on DynamoDB, its message ends with a colon if there is no detail."""
     return validation(_NOT_WELL_FORMED + detail)
 
 
 def at(token: Token) -> str:
-    """A token's position in DynamoDB's format: `line:column:length`, counted from 1."""
+    """Return a token's position in DynamoDB's format: `line:column:length`, counted from 1."""
     return f"{token.line}:{token.column}:{len(token)}"
 
 
 def fault_at(found: UnexpectedToken, kinds: list[str]) -> ApiError:
-    """The error for an unexpected token. `kinds` has the kinds of all tokens of the statement."""
-    before, accepted = _tokens_before(found), found.accepts or set()
+    """Return the error for an unexpected token. `kinds` has the kinds of all tokens of the statement."""
+    before = _tokens_before(found)
+    accepted = found.accepts or set()
     if unsupported := _unsupported(found.token, before, accepted, kinds):
         return validation(unsupported)
     return malformed(
@@ -83,7 +92,7 @@ def fault_at(found: UnexpectedToken, kinds: list[str]) -> ApiError:
 
 
 def unsupported_expression(expression: Tree[Token]) -> ApiError:
-    """The error for an expression in place of a statement."""
+    """Return the error for an expression in place of a statement."""
     name = "Id" if expression.data == "path" and len(expression.children) == 1 else _EXPRESSIONS.get(expression.data)
     return validation(
         f"Unsupported operation: {name}" if name else "EXISTS can only be used in ExecuteTransaction write requests."
@@ -91,7 +100,7 @@ def unsupported_expression(expression: Tree[Token]) -> ApiError:
 
 
 def _unsupported(token: Token, before: list[str], accepted: set[str], kinds: list[str]) -> str:
-    """The text for PartiQL that DynamoDB can read but does not run; else ""."""
+    """Return the message for PartiQL that DynamoDB can parse but does not run, or ""."""
     word = token.lower()
     if not before:
         return _ONE_TABLE if token.type in ("_SET", "_REMOVE") and len(kinds) > 1 else ""
@@ -105,7 +114,7 @@ def _unsupported(token: Token, before: list[str], accepted: set[str], kinds: lis
 
 
 def _expected(kind: str, before: list[str], accepted: set[str], kinds: list[str]) -> str:
-    """The text for a construct that lacks its next part; else ""."""
+    """Return the message for a construct that lacks its next part, or ""."""
     if kind == "_FROM" and before == ["_SELECT"]:
         return "Expected identifier or an expression but found unexpected keyword 'from' in a select list."
     if accepted == {"_COLON"}:
@@ -121,7 +130,7 @@ def _expected(kind: str, before: list[str], accepted: set[str], kinds: list[str]
 
 
 def _unfinished(before: list[str], accepted: set[str], kinds: list[str]) -> str:
-    """The text for an expression that is complete, but is followed by the wrong token; else ""."""
+    """Return the message for a complete expression that is followed by the wrong token, or ""."""
     if not before:  # a misspelled first word is read as a name
         is_name = len(kinds) > 1 and kinds[0] == "NAME" and kinds[1] not in _OPERATORS
         return "Unexpected token after expression" if is_name else ""
@@ -129,19 +138,20 @@ def _unfinished(before: list[str], accepted: set[str], kinds: list[str]) -> str:
         return "Unexpected token after semicolon. (Only one query is allowed.)"
     if "_FROM" in accepted and before[-1] != "_DELETE":
         return "Expected FROM after SELECT list"
-    if "STRING" in accepted:
+    if "STRING" in accepted:  # a term may follow, so the expression is not complete
         return ""
     return next((f"Expected {name}" for kind, name in _BRACKETS.items() if kind in accepted), "")
 
 
 def _tokens_before(found: UnexpectedToken) -> list[str]:
-    """The kinds of the last two parsed symbols: rule names for reduced rules, terminals for tokens."""
+    """Return the kinds of the last two parsed symbols: rule names for reduced rules, terminals for tokens."""
     state = found.interactive_parser.parser_state if found.interactive_parser is not None else None
     stack = [] if state is None else state.value_stack[-2:]
     return [value.type if isinstance(value, Token) else str(value.data) for value in stack]
 
 
 def _detail(kind: str, before: list[str], accepted: set[str]) -> str:
+    """Return the message for an unexpected token that no more specific rule explains."""
     last = before[-1] if before else ""
     if not before or ("_SET" in accepted and _END not in accepted):
         return "Expected data manipulation"
@@ -153,8 +163,10 @@ def _detail(kind: str, before: list[str], accepted: set[str]) -> str:
         return "Expected type name"
     if "STRING" in accepted and "PARAMETER" in accepted:
         return _no_term(kind, last)
-    if _END in accepted or accepted == {"_VALUE"} or kind in _NO_KEYWORDS or kind == _END:
-        return "Unexpected token after expression" if kind != _END or _END in accepted else "Unexpected term"
+    if kind == _END and _END not in accepted:
+        return "Unexpected term"
+    if _END in accepted or accepted == {"_VALUE"} or kind in _NO_KEYWORDS:
+        return "Unexpected token after expression"
     return "Unexpected keyword"
 
 

@@ -1,4 +1,4 @@
-"""The statements that DynamoDB takes, as a grammar for an LALR parser.
+"""Defines DynamoDB's subset of PartiQL as a grammar for Lark's LALR parser, and parses text into a syntax tree.
 
 Reading is iterative however deep a statement nests: `read` gives a tree for `build` to walk without recursion.
 """
@@ -128,7 +128,10 @@ _CLOSING = frozenset({"_CLOSE", "_CLOSE_LIST", "_CLOSE_TUPLE", "_CLOSE_BAG"})
 
 
 class _Words:
-    """The post-lexer: recognises keywords case-insensitively and tracks bracket depth. `names` are no keywords."""
+    """The post-lexer, which recognises keywords case-insensitively and limits the depth of brackets.
+
+    The words in `names` stay ordinary names even if they are reserved.
+    """
 
     always_accept = ()
 
@@ -136,7 +139,8 @@ class _Words:
         self._names = names
 
     def process(self, tokens: Iterator[Token]) -> Iterator[Token]:
-        depth, number_end = 0, None
+        depth = 0
+        number_end = None
         for token in tokens:
             kind = token.type
             if kind == "NUMBER":
@@ -144,7 +148,8 @@ class _Words:
             elif kind == "NAME":
                 if token.start_pos == number_end and token[0] in "eE":  # an exponent without digits
                     raise malformed()
-                token.type = kind if (word := token.lower()) in self._names else _terminal(word)
+                word = token.lower()
+                token.type = kind if word in self._names else _terminal(word)
             elif kind in _OPENING:
                 depth += 1
                 if depth > NESTING_MAX:
@@ -155,6 +160,7 @@ class _Words:
 
 
 def _terminal(word: str) -> str:
+    """Return the grammar's terminal for a word in lower case."""
     terminal = KEYWORDS.get(word)
     if terminal is not None:
         return terminal
@@ -165,7 +171,7 @@ def _terminal(word: str) -> str:
 
 @cache
 def _parser(names: frozenset[str] = frozenset()) -> Lark:
-    """Built on first use, because building it is slow."""
+    """Return the parser that allows the reserved words `names` as names. Building it is slow, so it is cached."""
     declared = " ".join(sorted({*KEYWORDS.values(), "FUNCTION", "RESERVED"}))
     return Lark(
         f"{_GRAMMAR}\n%declare {declared}",
@@ -196,7 +202,7 @@ def read(text: str) -> tuple[Tree[Token], str]:
 
 
 def _bare_expression(text: str, kinds: list[str]) -> ApiError | None:
-    """The error for a text that is an expression instead of a statement."""
+    """Return the error for a text that is an expression instead of a statement, or None for any other text."""
     if not kinds or kinds[0] in _VERBS:
         return None
     try:
@@ -204,13 +210,14 @@ def _bare_expression(text: str, kinds: list[str]) -> ApiError | None:
     except UnexpectedToken:
         return None
     *_, where, order, limit = cast("Tree[Token]", select).children
-    return (
-        None if order or limit else unsupported_expression(cast("Tree[Token]", cast("Tree[Token]", where).children[0]))
-    )
+    if order or limit:
+        return None
+    expression = cast("Tree[Token]", where).children[0]
+    return unsupported_expression(cast("Tree[Token]", expression))
 
 
 def _kinds(text: str) -> list[str]:
-    """The kinds of all tokens. Raises for a lexical error, which DynamoDB reports before any error of the grammar."""
+    """Return the terminals of all tokens. Raises for a lexical error, which DynamoDB reports before a syntax error."""
     try:
         return [token.type for token in _parser().lex(text)]
     except UnexpectedCharacters:

@@ -42,10 +42,11 @@ def key_reads(where: tree.Condition | None, values: Sequence[AttributeValue], ke
 
 
 def _split(node: tree.Condition, values: Sequence[AttributeValue], keys: KeySchema) -> list[KeyRead]:
-    """Recurses once per level of brackets, which the parser has limited."""
+    """Return the reads for a condition. Recurses once per level of brackets, which the parser has limited."""
     if isinstance(node, tree.And):
         reads = [KeyRead()]
-        for part in sorted((_split(each, values, keys) for each in parts_of(node, tree.And)), key=len):
+        reads_of_parts = (_split(each, values, keys) for each in parts_of(node, tree.And))
+        for part in sorted(reads_of_parts, key=len):
             part.sort(key=lambda read: bool(read.partition))  # so that the cut keeps a read without a partition key
             reads = [_both(*pair, values) for pair in islice(product(reads, part), _PRODUCT_MAX)]
         return reads
@@ -60,6 +61,7 @@ def _split(node: tree.Condition, values: Sequence[AttributeValue], keys: KeySche
 
 
 def _on_key(node: tree.Condition, keys: KeySchema) -> KeyRead:
+    """Return the read for one comparison of a key attribute. Raises _NeedsScanError if it is not a key condition."""
     for name in keys.attributes:
         if (value := equated(node, name)) is not None:
             equality = tree.Compare("=", tree.Path((name,)), value)
@@ -70,6 +72,7 @@ def _on_key(node: tree.Condition, keys: KeySchema) -> KeyRead:
 
 
 def _both(one: KeyRead, other: KeyRead, values: Sequence[AttributeValue]) -> KeyRead:
+    """Combine two reads with AND. Raises _NeedsScanError if they have different conditions on the same key."""
     for left, right in ((one.partition, other.partition), (one.sort, other.sort)):
         if left and right and _filled(left, values) != _filled(right, values):
             raise _NeedsScanError
@@ -77,6 +80,6 @@ def _both(one: KeyRead, other: KeyRead, values: Sequence[AttributeValue]) -> Key
 
 
 def _filled(condition: tree.Condition, values: Sequence[AttributeValue]) -> list[object]:
-    """The parts of a condition on a key, with values in place of their slots."""
+    """Return the fields of a key condition for comparison, with each reference to `values` replaced by its value."""
     parts = (getattr(condition, name) for name in condition.__struct_fields__)
     return [values[part.slot] if isinstance(part, tree.Value) else part for part in parts]

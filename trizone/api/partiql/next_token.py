@@ -1,7 +1,9 @@
-"""NextToken: the position at which a SELECT resumes, bound to its statement.
+"""Encodes and decodes the NextToken of a PartiQL SELECT: the position at which it resumes, bound to its statement.
+
+A SELECT's plan is a list of key *ranges* that are read in order. A scan counts as one range.
 
 Layout, before base64: version (1 byte), fingerprint of the request (8), number of the range (2, little endian), the key
-attributes of the last row as canonical JSON (none: the range begins), and a check over all that (8).
+attributes of the last row as canonical JSON (none: the range begins), and a checksum of all that (8).
 
 The version says which plan numbers the ranges: 1 is `plan_select`, and 2 is `plan_in_key_order`. A router continues in
 the token's plan, whatever its setting `strict`.
@@ -20,14 +22,17 @@ import orjson
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.values import AttributeValue, Item, canonical_item
 
-_VERSION, _KEY_ORDER_VERSION = b"\x01", b"\x02"
-_PART = 8
+_VERSION = b"\x01"
+_KEY_ORDER_VERSION = b"\x02"
+_DIGEST_BYTES = 8
 _RANGE_BYTES = 2
+_RANGE_OFFSET = 1 + _DIGEST_BYTES
+_KEY_OFFSET = _RANGE_OFFSET + _RANGE_BYTES
 _CHECK_KEY = b"trizone next token"
 
 
 class Position(NamedTuple):
-    """`number` of the range, from 0, and the key of the last row that was evaluated there; None: none yet."""
+    """Where a SELECT resumes: in the range `number`, from 0, after the row with `key`, or at its start for None."""
 
     number: int = 0
     key: Item | None = None
@@ -35,20 +40,23 @@ class Position(NamedTuple):
 
 
 def fingerprint(table_id: int, statement: str, values: Sequence[AttributeValue]) -> bytes:
-    """The fingerprint that binds a token to its request."""
+    """Return the fingerprint that binds a token to its request."""
     text = b"\0".join((str(table_id).encode(), statement.encode("utf-8", "surrogatepass"), orjson.dumps(values)))
-    return blake2b(text, digest_size=_PART).digest()
+    return blake2b(text, digest_size=_DIGEST_BYTES).digest()
 
 
 def encode_token(number: int, last_key: bytes, request: bytes, *, in_key_order: bool = False) -> str:
-    """The token for a position: `last_key` as the node's JSON, empty for the beginning of the range."""
+    """Return the token for a position in the range `number`, bound to the fingerprint `request`.
+
+    `last_key` is the JSON that the storage node returned, or empty for the beginning of the range.
+    """
     version = _KEY_ORDER_VERSION if in_key_order else _VERSION
     body = version + request + number.to_bytes(_RANGE_BYTES, "little") + last_key
     return b64encode(body + _check(body)).decode()
 
 
 def decode_token(token: str, request: bytes, ranges: int, reads: int = 0) -> Position:
-    """The position in a token. Raises ValidationException if it is malformed or belongs to another request.
+    """Return the position in a token. Raises ValidationException if it is malformed or belongs to another request.
 
     `ranges` and `reads` are the numbers of ranges in the plans of versions 1 and 2.
     """
@@ -56,15 +64,17 @@ def decode_token(token: str, request: bytes, ranges: int, reads: int = 0) -> Pos
         data = a2b_base64(token, strict_mode=True)
     except ValueError:  # binascii.Error, and text that is not ASCII
         raise _invalid() from None
-    body, check = data[:-_PART], data[-_PART:]
+    body = data[:-_DIGEST_BYTES]
+    check = data[-_DIGEST_BYTES:]
     if body[:1] not in (_VERSION, _KEY_ORDER_VERSION) or check != _check(body):
         raise _invalid()
-    if body[1 : 1 + _PART] != request:
+    if body[1:_RANGE_OFFSET] != request:
         raise validation("NextToken does not match request")
-    number = int.from_bytes(body[1 + _PART : 1 + _PART + _RANGE_BYTES], "little")
-    key = body[1 + _PART + _RANGE_BYTES :]
+    number = int.from_bytes(body[_RANGE_OFFSET:_KEY_OFFSET], "little")
+    key = body[_KEY_OFFSET:]
     in_key_order = body[:1] == _KEY_ORDER_VERSION
-    if number >= (reads if in_key_order else max(1, ranges)):
+    range_count = reads if in_key_order else max(1, ranges)
+    if number >= range_count:
         raise validation("NextToken does not match request")
     return Position(number, _key(key) if key else None, in_key_order)
 
@@ -77,7 +87,7 @@ def _key(data: bytes) -> Item:
 
 
 def _check(body: bytes) -> bytes:
-    return blake2b(body, digest_size=_PART, key=_CHECK_KEY).digest()
+    return blake2b(body, digest_size=_DIGEST_BYTES, key=_CHECK_KEY).digest()
 
 
 def _invalid() -> ApiError:

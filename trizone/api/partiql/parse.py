@@ -1,4 +1,8 @@
-"""Parses PartiQL statements, and caches everything that does not depend on the parameters."""
+"""Parses PartiQL statements, and caches everything that does not depend on the parameters.
+
+A parsed statement refers to its values by numbered *slots*. Each slot has a *template*, from which `Parsed.fill` makes
+its value for one request. A *strict rule* optionally refuses what Trizone could run but DynamoDB would not.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +50,7 @@ class Parsed(msgspec.Struct, frozen=True, eq=False):
     """DynamoDB's error for each strict rule that the statement breaks."""
 
     def fill(self, parameters: Sequence[Any] | None) -> list[AttributeValue]:
-        """The canonical values of the slots. `parameters`: the request's, as decoded from JSON.
+        """Return the canonical values of the slots, given the request's parameters as decoded from JSON.
 
         Raises ValidationException, or SerializationException for parameters that are no attribute values.
         """
@@ -63,8 +67,8 @@ class Parsed(msgspec.Struct, frozen=True, eq=False):
 
 
 def parse(text: str, rules: AbstractSet[StrictRule] = frozenset()) -> Parsed:
-    """The parsed statement. Raises ValidationException with DynamoDB's text, also if it breaks one of `rules`."""
-    parsed = (_cached if len(text) <= CACHED_TEXT_SIZE_MAX else _cached_long)(text)
+    """Parse a statement. Raises ValidationException with DynamoDB's message, also if it breaks one of `rules`."""
+    parsed = _cached(text) if len(text) <= CACHED_TEXT_SIZE_MAX else _cached_long(text)
     for rule, message in parsed.refusals.items():
         if rule in rules:
             raise validation(message)
@@ -72,7 +76,7 @@ def parse(text: str, rules: AbstractSet[StrictRule] = frozenset()) -> Parsed:
 
 
 def check_together(texts: Iterable[str]) -> None:
-    """Raises ValidationException if a request's statements together exceed the token limit."""
+    """Check that a request's statements together stay within the token limit. Raises ValidationException."""
     room = WORDS_TOGETHER_MAX
     for text in set(texts):
         room -= _words(text)
@@ -83,7 +87,7 @@ def check_together(texts: Iterable[str]) -> None:
 
 
 def _words(text: str) -> int:
-    """An upper bound on the number of tokens. A quoted string counts as one."""
+    """Return an upper bound on the number of tokens. A quoted string counts as one."""
     return len(_WORD.findall(text))
 
 

@@ -1,4 +1,8 @@
-"""Plans a statement's access path: one item by its key, the rows of some partition keys, or a scan."""
+"""Plans a PartiQL statement's access path: one item by its key, the rows of some partition keys, or a scan.
+
+A condition refers to each value by its *slot*, an index into the request's `values`. As in DynamoDB's KeySchema,
+`keys.hash` names the attributes of the partition key, and `keys.range` those of the sort key.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +37,8 @@ class ReadPlan(msgspec.Struct, frozen=True):
 class Branch(msgspec.Struct, frozen=True):
     """One alternative of a condition: its partition key values and its remaining conditions."""
 
-    hashes: tuple[tuple[tree.Operand, ...], ...]
-    range: tuple[tree.Condition, ...]
+    hashes: tuple[tuple[tree.Operand, ...], ...]  # the partition keys, each with one value per attribute
+    range: tuple[tree.Condition, ...]  # the key conditions on the sort key
     rest: tuple[tree.Condition, ...]
 
 
@@ -58,7 +62,7 @@ def item_key(
 
 
 def plan_select(select: Select, values: Sequence[AttributeValue], keys: KeySchema) -> ReadPlan:
-    """The rows to read of a table or index with these keys. Raises ValidationException."""
+    """Plan which rows to read of a table or index with these keys. Raises ValidationException."""
     if select.where is None:
         if select.order:
             raise validation("Must have WHERE clause in the statement when using ORDER BY clause.")
@@ -68,6 +72,10 @@ def plan_select(select: Select, values: Sequence[AttributeValue], keys: KeySchem
 
 
 def _read_by_key(where: tree.Condition, values: Sequence[AttributeValue], keys: KeySchema) -> ReadPlan | None:
+    """Return a plan that reads by partition key, or None if the condition needs a scan.
+
+    Either the condition itself gives the partition keys, or it requires an OR whose alternatives all do.
+    """
     branch = _branch(where, keys)
     if branch is not None:
         ranges = [joined([*_equalities(keys, each), *branch.range]) for each in _distinct(branch.hashes, values)]
@@ -81,7 +89,7 @@ def _read_by_key(where: tree.Condition, values: Sequence[AttributeValue], keys: 
 
 
 def _branch(condition: tree.Condition, keys: KeySchema) -> Branch | None:
-    """The condition as a key condition and the rest, if it gives values for all partition keys."""
+    """Split the condition into a key condition and the rest. Return None unless it gives a whole partition key."""
     rest = list(parts_of(condition, tree.And))
     equal: list[tree.Operand] = []
     for name in keys.hash:
@@ -93,16 +101,19 @@ def _branch(condition: tree.Condition, keys: KeySchema) -> Branch | None:
 
 
 def _branch_of_in(rest: list[tree.Condition], keys: KeySchema) -> Branch | None:
+    """Return the branch for a `partition_key IN [...]` among the conditions, or None. Modifies `rest`."""
     path = tree.Path((keys.hash[0],))
     for node in rest:
         if isinstance(node, tree.In) and node.operand == path and all(map(_is_value, node.choices)):
             rest.remove(node)
-            return Branch(tuple([(choice,) for choice in node.choices]), _range(rest, keys), tuple(rest))
+            partition_keys = tuple([(choice,) for choice in node.choices])
+            sort_conditions = _range(rest, keys)
+            return Branch(partition_keys, sort_conditions, tuple(rest))
     return None
 
 
 def _range(rest: list[tree.Condition], keys: KeySchema) -> tuple[tree.Condition, ...]:
-    """Takes conditions on the sort keys out of `rest`: equalities in order, then one of another kind."""
+    """Remove the key conditions on the sort key from `rest` and return them: equalities, then at most one other."""
     taken: list[tree.Condition] = []
     for name in keys.range:
         found = next((node for node in rest if equated(node, name) is not None), None)
@@ -118,11 +129,12 @@ def _range(rest: list[tree.Condition], keys: KeySchema) -> tuple[tree.Condition,
 
 
 def _union(branches: Sequence[Branch], values: Sequence[AttributeValue], keys: KeySchema) -> tuple[tree.Condition, ...]:
-    """Ranges that hold the rows of all branches, each row once; the whole condition has to be the filter."""
+    """Return ranges that cover the rows of all branches, each row once. Filter them by the whole condition."""
     by_hash: dict[bytes, tuple[tuple[tree.Operand, ...], list[Branch]]] = {}
     for branch in branches:
         for hashes in branch.hashes:
-            by_hash.setdefault(_identity(hashes, values), (hashes, []))[1].append(branch)
+            _, same_key = by_hash.setdefault(_identity(hashes, values), (hashes, []))
+            same_key.append(branch)
     ranges = []
     for hashes, several in by_hash.values():
         _check_overlap(several, keys)
@@ -132,7 +144,7 @@ def _union(branches: Sequence[Branch], values: Sequence[AttributeValue], keys: K
 
 
 def _check_overlap(branches: Sequence[Branch], keys: KeySchema) -> None:
-    """DynamoDB rejects a branch with a sort key range next to one that has only other conditions."""
+    """Refuse, as DynamoDB does, a branch with a sort key range next to one that has only other conditions."""
     if len(branches) < 2 or not any(branch.range for branch in branches):
         return
     for branch in branches:
@@ -146,6 +158,7 @@ def _check_overlap(branches: Sequence[Branch], keys: KeySchema) -> None:
 def _ordered(
     reading: ReadPlan, order: Sequence[OrderKey], values: Sequence[AttributeValue], keys: KeySchema
 ) -> ReadPlan:
+    """Validate an ORDER BY clause, and return the plan with the order of ranges and the direction that it asks for."""
     non_key = next((key.attribute for key in order if key.attribute not in keys.attributes), None)
     if non_key is not None:
         raise validation(f"Variable reference {non_key} in ORDER BY clause must be part of the primary key")
@@ -168,7 +181,7 @@ def _ordered(
 def sorted_by_partition_key(
     ranges: Sequence[tree.Condition], values: Sequence[AttributeValue], by: OrderKey
 ) -> tuple[tree.Condition, ...]:
-    """The ranges in the order of their values of one partition key."""
+    """Sort the ranges by their values of one partition key attribute."""
 
     def value(condition: tree.Condition) -> AttributeValue:
         operand = next(filter(None, (equated(node, by.attribute) for node in parts_of(condition, tree.And))))
@@ -195,7 +208,7 @@ def parts_of(condition: tree.Condition | None, kind: type[tree.And | tree.Or]) -
 
 
 def joined(conditions: Sequence[tree.Condition]) -> tree.Condition | None:
-    """All of the conditions; None for none."""
+    """Join the conditions with AND. Return None if there are none."""
     whole: tree.Condition | None = None
     for condition in conditions:
         whole = condition if whole is None else tree.And(whole, condition)
@@ -212,7 +225,7 @@ def _take_equated(conditions: list[tree.Condition], name: str) -> tree.Value | N
 
 
 def equated(node: tree.Condition, name: str) -> tree.Value | None:
-    """The value that the condition says the attribute equals."""
+    """Return the value if the condition is `name = value` or `value = name`, and otherwise None."""
     if isinstance(node, tree.Compare) and node.operator == "=":
         for one, other in ((node.left, node.right), (node.right, node.left)):
             if isinstance(other, tree.Value) and isinstance(one, tree.Path) and one.steps == (name,):
@@ -221,7 +234,7 @@ def equated(node: tree.Condition, name: str) -> tree.Value | None:
 
 
 def is_range_of(node: tree.Condition, name: str) -> bool:
-    """Whether the condition on this attribute can be expressed as a key range."""
+    """Return whether the condition on this attribute can be expressed as a key range."""
     path = tree.Path((name,))
     match node:
         case tree.Compare(operator, left, right):
@@ -240,12 +253,14 @@ def _is_value(operand: tree.Operand) -> bool:
 
 
 def _equalities(keys: KeySchema, hashes: Sequence[tree.Operand]) -> list[tree.Condition]:
+    """Return the conditions that select one partition key."""
     return [tree.Compare("=", tree.Path((name,)), value) for name, value in zip(keys.hash, hashes, strict=True)]
 
 
 def _distinct(
     hashes: Sequence[tuple[tree.Operand, ...]], values: Sequence[AttributeValue]
 ) -> list[tuple[tree.Operand, ...]]:
+    """Return the partition keys in order, without duplicates."""
     found: dict[bytes, tuple[tree.Operand, ...]] = {}
     for each in hashes:
         found.setdefault(_identity(each, values), each)
@@ -253,7 +268,7 @@ def _distinct(
 
 
 def _identity(hashes: Sequence[tree.Operand], values: Sequence[AttributeValue]) -> bytes:
-    """Equal for equal partition keys."""
+    """Encode the values of a partition key, so that equal keys have equal bytes."""
     return msgspec.json.encode([values[operand.slot] for operand in hashes if isinstance(operand, tree.Value)])
 
 

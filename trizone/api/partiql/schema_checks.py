@@ -1,4 +1,7 @@
-"""Checks of a statement against its table, the same alone, in a batch and in a transaction. All raise ApiError."""
+"""Checks a PartiQL statement against its table's schema, whether it runs alone, in a batch or in a transaction.
+
+All checks raise ApiError. A condition refers to each value by its *slot*, an index into the request's `values`.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ from trizone.dynamo.values import AttributeValue, Item
 
 
 def check_select(select: Select, table: Table) -> None:
-    """PartiQL cannot read an index with a multi-attribute key. That error comes before those of the projection."""
+    """Refuse a SELECT from an index with a multi-attribute key, and then one with an invalid projection."""
     for index in table.global_indexes:
         if index.name == select.source.index and max(len(index.keys.hash), len(index.keys.range)) > 1:
             raise validation(
@@ -30,7 +33,7 @@ def check_select(select: Select, table: Table) -> None:
 
 
 def check_key_types(key: Item, table: Table) -> None:
-    """The values that a WHERE clause gives to key attributes have the types of those attributes."""
+    """Check that the values that a WHERE clause gives to key attributes have the types of those attributes."""
     for name, value in key.items():
         if table.attribute_types[name] not in value:
             raise validation(f"Key attribute's data type should match its data type in table's schema: Key {name}")
@@ -63,7 +66,11 @@ def check_one_value_per_key(where: tree.Condition | None, values: Sequence[Attri
     """Refuse the WHERE clause of an UPDATE or DELETE that gives a key attribute two different values."""
     key: Item = {}
     for node, name in product(parts_of(where, tree.And), keys.attributes):
-        if (value := equated(node, name)) and key.setdefault(name, values[value.slot]) != values[value.slot]:
+        value = equated(node, name)
+        if value is None:
+            continue
+        first_value = key.setdefault(name, values[value.slot])
+        if first_value != values[value.slot]:
             raise validation(
                 f"Multiple conditions on same key {name}. Only single item Update/Insert/Delete are supported"
             )
@@ -74,5 +81,6 @@ def selected_key(select: Select, values: Sequence[AttributeValue], keys: KeySche
     reads = key_reads(select.where, values, keys)
     if len(reads) != 1 or reads[0].has_filter:
         return None
-    found = item_key(joined([each for each in (reads[0].partition, reads[0].sort) if each]), values, keys)
+    key_conditions = [each for each in (reads[0].partition, reads[0].sort) if each]
+    found = item_key(joined(key_conditions), values, keys)
     return None if found is None else found[0]

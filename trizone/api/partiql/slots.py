@@ -1,4 +1,8 @@
-"""Assigns a slot to each value of a statement, and collects the checks for those slots."""
+"""Assigns a slot to each value of a PartiQL statement, and collects the checks for those slots.
+
+A *slot* is an index into a list of values that is built for each request, so that a parsed statement can be reused with
+other parameters. The slot's *template* (`values.py`) says how to build its value from literals and parameters.
+"""
 
 from __future__ import annotations
 
@@ -26,11 +30,15 @@ from trizone.dynamo.values import AttributeValue
 
 _SCALE = re.compile(r"[0-9]*(?:\.([0-9]*))?(?:e([+-]?[0-9]+))?", re.IGNORECASE)
 _SCALE_MAX = 2**31 - 1
+_EXPONENT_DIGITS_MAX = 10
 _ROOT = "root"
+"""What DynamoDB's messages call the path of a top-level value."""
 
 
 class Slots:
-    """`templates` are what fills the slots, in order; `checks` run over the filled slots of each request.
+    """The slots of the statement that is being parsed.
+
+    `templates` fill the slots, in order. `checks` run over the filled slots of each request.
 
     `refusals` has DynamoDB's error for each strict rule that the statement breaks.
     """
@@ -41,19 +49,19 @@ class Slots:
         self.refusals: dict[StrictRule, str] = {}
 
     def value(self, term: Term) -> Value:
-        """A slot for a value. Raises ValidationException if the term is not a value."""
+        """Add a slot for a value. Raises ValidationException if the term is not a value."""
         self.templates.append(self._template(term, _ROOT))
         return Value(len(self.templates) - 1)
 
     def item(self, term: Term) -> Value:
-        """A slot for the item of an INSERT. Each attribute counts as a top-level value."""
+        """Add a slot for the item of an INSERT. Each attribute counts as a top-level value."""
         if not isinstance(term, Tuple):
             return self.value(term)
         self.templates.append(values.ItemOf(tuple(self._pairs(term, _ROOT, below=_ROOT))))
         return Value(len(self.templates) - 1)
 
     def _template(self, term: Term, place: str, *, in_bag: bool = False) -> values.Template:
-        """The template for a term's value. `place` is its path within the enclosing value.
+        """Return the template for a term's value. `place` is its path within the enclosing value.
 
         Recurses once per level, which the bracket limit bounds. Raises ValidationException.
         """
@@ -74,6 +82,7 @@ class Slots:
         raise validation(f"Unsupported data type: {_name(term)} under key {place} at {at(term.token)}")
 
     def _pairs(self, term: Tuple, place: str, below: str = "") -> list[tuple[str, values.Template]]:
+        """Return the name and template of each member of a map. `below`, if given, is the path of every member."""
         names = [name for name, _ in term.members]
         twice = next((name for index, name in enumerate(names) if name in names[:index]), None)
         if twice is not None:
@@ -82,6 +91,7 @@ class Slots:
 
 
 def _name(term: Term) -> str:
+    """Return what error messages call a term that is not a value."""
     match term:
         case FunctionCall(name, _, _):
             return name
@@ -95,6 +105,7 @@ def _name(term: Term) -> str:
 
 
 def _constant(kind: str, content: str | bool, place: str) -> AttributeValue:
+    """Return the canonical attribute value for a literal."""
     if kind != "N":
         return {kind: content}
     text = str(content)
@@ -106,11 +117,14 @@ def _constant(kind: str, content: str | bool, place: str) -> AttributeValue:
 
 
 def _check_scale(text: str) -> None:
-    """Amazon's parser stores exponent and scale in 32 bits, and cannot parse a number that overflows them."""
+    """Refuse a number whose exponent or scale overflows 32 bits, because Amazon's parser cannot read it."""
     parts = _SCALE.fullmatch(text)
-    fraction, exponent = (parts[1] or "", parts[2] or "0") if parts else ("", "0")
+    if parts is None:
+        return
+    fraction = parts[1] or ""
+    exponent = parts[2] or "0"
     if (
-        len(exponent.lstrip("+-0")) > 10
+        len(exponent.lstrip("+-0")) > _EXPONENT_DIGITS_MAX
         or abs(int(exponent)) > _SCALE_MAX
         or len(fraction) - int(exponent) > _SCALE_MAX
     ):

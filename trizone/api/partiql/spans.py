@@ -1,4 +1,7 @@
-"""The row keys of one partition key that a filter can match: `sk IN [1, 9]` reads two rows, not all between them."""
+"""Narrows a SELECT on one partition key to the spans of rows that its filter can match.
+
+So `sk IN [1, 9]` reads two rows, not all between them. A *row key* is an item's key, encoded as ordered bytes.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ Span: TypeAlias = tuple[bytes, bytes]
 
 
 class Spans:
-    """Narrows one key condition. `bounds` gives the span of a key condition, or raises ApiError."""
+    """The spans within one key condition. `bounds` returns the span of a key condition, or raises ApiError."""
 
     def __init__(
         self, key_condition: tree.Condition, keys: KeySchema, bounds: Callable[[tree.Condition], Span]
@@ -26,7 +29,7 @@ class Spans:
         self._partition_key = next(parts_of(key_condition, tree.And))
 
     def matching(self, condition: tree.Condition | None) -> list[Span]:
-        """Disjoint spans in ascending order. They hold every row that meets the condition, and may hold others."""
+        """Return disjoint spans in ascending order that hold every row that meets the condition, and perhaps others."""
         match condition:
             case None:
                 return [self._whole]
@@ -42,6 +45,7 @@ class Spans:
         return _intersection([self._whole], [self._of_comparison(condition)])
 
     def _of_comparison(self, condition: tree.Condition) -> Span:
+        """Return the span of a comparison on a key attribute, or the whole span for any other condition."""
         try:
             if equated(condition, self._keys.hash[0]) is not None:
                 return self._bounds(condition)
@@ -53,16 +57,25 @@ class Spans:
 
 
 def _intersection(left: Sequence[Span], right: Sequence[Span]) -> list[Span]:
-    common, i, j = [], 0, 0
+    """Intersect two ascending lists of disjoint spans."""
+    common = []
+    i = j = 0
     while i < len(left) and j < len(right):
-        start, end = max(left[i][0], right[j][0]), min(left[i][1], right[j][1])
+        left_start, left_end = left[i]
+        right_start, right_end = right[j]
+        start = max(left_start, right_start)
+        end = min(left_end, right_end)
         if start < end:
             common.append((start, end))
-        i, j = (i + 1, j) if left[i][1] == end else (i, j + 1)
+        if left_end == end:
+            i += 1
+        else:
+            j += 1
     return common
 
 
 def _union(parts: Iterable[Sequence[Span]]) -> list[Span]:
+    """Return all the spans in ascending order, with overlapping ones merged."""
     merged: list[Span] = []
     for start, end in sorted(span for part in parts for span in part):
         if merged and start < merged[-1][1]:

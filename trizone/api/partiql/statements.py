@@ -1,5 +1,6 @@
-"""Parsed statements. They use the expression trees of the plain operations, with a slot for each value.
+"""Defines parsed PartiQL statements, which use the same expression trees as operations such as UpdateItem.
 
+The trees refer to each value by its *slot*, an index into a list that is built for each request.
 Slots are filled by the statement's own literals and by the request's parameters, see `values.py`.
 """
 
@@ -13,7 +14,7 @@ from trizone.dynamo.expressions import tree
 
 
 class TableReference(msgspec.Struct, frozen=True):
-    """`"table"."index"`; the index is "" for the table itself."""
+    """The `"table"."index"` that a statement names. The index is "" for the table itself."""
 
     table: str
     index: str = ""
@@ -27,7 +28,7 @@ class OrderKey(msgspec.Struct, frozen=True):
 
 
 class Select(msgspec.Struct, frozen=True):
-    """`projection` is None for `*`; `names` are what its paths are called in the answer."""
+    """A SELECT. `projection` is None for `*`, and `names` are what its paths are called in the response."""
 
     source: TableReference
     projection: tree.Projection | None = None
@@ -39,7 +40,7 @@ class Select(msgspec.Struct, frozen=True):
 
 
 class Insert(msgspec.Struct, frozen=True):
-    """The item is the map in slot `item`."""
+    """An INSERT of the map in the slot `item`."""
 
     source: TableReference
     item: int
@@ -75,10 +76,10 @@ Statement: TypeAlias = Select | Insert | Update | Delete | Exists
 
 
 def is_read(statement: Statement) -> bool:
-    """Whether the statement is a SELECT."""
+    """Return whether the statement is a SELECT."""
     return isinstance(statement, Select)
 
 
 def source_of(statement: Statement) -> TableReference:
-    """The table and index that a statement names."""
+    """Return the table and index that a statement names."""
     return statement.select.source if isinstance(statement, Exists) else statement.source

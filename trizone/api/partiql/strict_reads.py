@@ -1,4 +1,7 @@
-"""What DynamoDB refuses in a SELECT that Trizone could run, and the order in which it reads by key.
+"""Imitates DynamoDB's limits on a PartiQL SELECT by key, and its order of reading, for the setting `strict`.
+
+Trizone could run these statements, but an application that relies on that would fail on AWS. A *read* is one key
+condition that DynamoDB derives from the WHERE clause; see `key_reads.py`.
 
 The sources are the measurements of ExtendDB and Floci, September and November 2026.
 """
@@ -25,6 +28,7 @@ READS_MAX = 50
 READS_PER_PAGE = 10
 
 Bounds: TypeAlias = Callable[[tree.Condition], Span]
+"""A function that returns the range of encoded keys that a key condition selects."""
 
 
 def check_reads(

@@ -1,4 +1,7 @@
-"""Terms: the parts of a statement before their context makes them an attribute, a value or a condition."""
+"""Defines *terms*: parsed PartiQL expressions before their context makes them a path, a value or a condition.
+
+`build.py` creates them. Each keeps a `token`, whose position error messages show.
+"""
 
 from __future__ import annotations
 
@@ -63,9 +66,9 @@ class FunctionCall:
 
 @dataclass(frozen=True, slots=True)
 class Sum:
-    """Arithmetic. Only `+` and `-` can be evaluated, so the others need no precedence.
+    """An arithmetic operation. Only `+` and `-` can be evaluated, so the others need no precedence.
 
-    `unary`: a sign before something that is no number, which is then both operands.
+    `unary` marks a sign before a term that is not a number. That term is then both `left` and `right`.
     """
 
     operator: Literal["+", "-", "*", "/", "%", "||"]

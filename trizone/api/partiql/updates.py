@@ -1,4 +1,8 @@
-"""Compiles assignments to update actions."""
+"""Compiles the SET assignments of a PartiQL UPDATE to the actions of an UpdateExpression.
+
+`build.py` calls it with *terms*, the parsed expressions of `terms.py`. A value may be a `?` parameter, so an action
+refers to it by a numbered *slot*. Checks of values are added to `Slots.checks`, and run for each request.
+"""
 
 from __future__ import annotations
 
@@ -19,22 +23,24 @@ from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree, types
 
 _FUNCTIONS = {"list_append": 2, "if_not_exists": 2}
+"""How many operands each function takes."""
 
 
 class Updates:
-    """Makes actions; values go to `slots`. Methods raise ValidationException or MalformedError."""
+    """The compiler of one statement's assignments. Methods raise ValidationException or MalformedError."""
 
     def __init__(self, slots: Slots) -> None:
         self._slots = slots
 
     def assignment(self, target: Attribute, term: Term) -> tree.Action:
-        """`SET target = term`."""
+        """Compile `SET target = term`."""
         path = checked(target.path)
         if isinstance(term, FunctionCall) and term.name in ("set_add", "set_delete"):
             return self._set_function(path, term)
         return tree.Set(path, self._operand(term))
 
     def _set_function(self, path: tree.Path, call: FunctionCall) -> tree.Action:
+        """Compile `SET path = set_add(path, value)` to an ADD action, or `set_delete` to a DELETE action."""
         name = call.name.upper()
         if len(call.arguments) != 2:
             raise validation(f"{name} must have exactly two arguments at {at(call.token)}")
@@ -50,7 +56,7 @@ class Updates:
         return tree.Add(path, value) if name == "SET_ADD" else tree.DeleteFrom(path, value)
 
     def _operand(self, term: Term) -> tree.Operand:
-        """Recurses once per level. The parser has already limited operators and brackets."""
+        """Compile an assigned value. The parser's limits on operators and brackets bound the recursion."""
         match term:
             case Attribute(path, _):
                 return checked(path)
@@ -81,5 +87,6 @@ class Updates:
         return tree.ListAppend(first, second)
 
     def _require(self, operand: tree.Operand, allowed: frozenset[str], function: str) -> None:
+        """Add a check that the operand has one of the allowed types, if it is a value."""
         if isinstance(operand, tree.Value):
             self._slots.checks.append(types.operand_type(operand.slot, allowed, function))

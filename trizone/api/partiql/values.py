@@ -1,4 +1,7 @@
-"""Values in a statement: constants, parameters, and collections of both."""
+"""Defines the *templates* for the values in a PartiQL statement: constants, `?` parameters, and collections of both.
+
+Templates are built once, when the statement is parsed. `fill` makes attribute values of them for each request.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +55,7 @@ Template: TypeAlias = Constant | Parameter | ListOf | MapOf | SetOf
 
 
 def fill(template: Template, parameters: Sequence[AttributeValue]) -> AttributeValue:
-    """The canonical value of a template. Raises ValidationException if its parts form no valid value."""
+    """Return the canonical value of a template. Raises ValidationException if its parts form no valid value."""
     match template:
         case Constant(value):
             return value
@@ -64,30 +67,31 @@ def fill(template: Template, parameters: Sequence[AttributeValue]) -> AttributeV
 
 
 def list_of(members: Sequence[Template]) -> Template:
-    """A list: a constant if all its members are."""
+    """Return the template of a list, which is a constant if all its members are."""
     return _settled(ListOf(tuple(members)), members)
 
 
 def map_of(members: Sequence[tuple[str, Template]]) -> Template:
-    """A map: a constant if all its members are."""
+    """Return the template of a map, which is a constant if all its members are."""
     return _settled(MapOf(tuple(members)), [template for _, template in members])
 
 
 def set_of(members: Sequence[Template]) -> Template:
-    """A set of strings, numbers or binaries: a constant if all its members are. Raises ValidationException."""
+    """Return the template of a set, which is a constant if all its members are. Raises ValidationException."""
     if not members:
         raise validation("Empty bags are not supported")
     return _settled(SetOf(tuple(members)), members)
 
 
 def _settled(template: Template, members: Sequence[Template]) -> Template:
+    """Fold a collection into a constant if all its members are constants."""
     if all(isinstance(member, Constant) for member in members):
         return Constant(canonical_value(_filled(template, ())))
     return template
 
 
 def _filled(template: Template, parameters: Sequence[AttributeValue]) -> AttributeValue:
-    """Recurses once per level of the value, which the bracket limit bounds."""
+    """Substitute the parameters, without making the result canonical. The bracket limit bounds the recursion."""
     match template:
         case Constant(value):
             return value
@@ -102,6 +106,7 @@ def _filled(template: Template, parameters: Sequence[AttributeValue]) -> Attribu
 
 
 def _set(members: list[AttributeValue]) -> AttributeValue:
+    """Return the set of these members, which must be all strings, all numbers or all binaries."""
     kinds = {kind for member in members for kind in member}
     if len(kinds) > 1 or not kinds <= _SET_OF.keys():
         raise validation(BAG_TYPES)
