@@ -1,6 +1,8 @@
-"""Finds the existing table that a stack's new table stands for, and adopts it if the caller has asked for that. Pure.
+"""Lets a CloudFormation stack *adopt* an existing table, with its items, instead of creating one. Pure.
 
-Such a table has the template's `TableName`, or else a name that the stack would generate for the logical id. A restore
+`planning` calls `adopted` for each table that is new in a template. Only a deployment that asks for it adopts any.
+
+A candidate has the template's `TableName`, or else a name that the stack would generate for the logical id. A restore
 from a backup without stacks leaves them, and so does a table that is created again outside its stack.
 """
 
@@ -20,16 +22,21 @@ from trizone.api.stacks.table_requests import create_request, index_layout
 from trizone.dynamo.definition.members import index_of, keys_of
 from trizone.dynamo.table import Index, Table
 
+_NAMES_SHOWN_MAX = 10
+
 
 def adopted(stack: Stack, new: StackResource, site: Site, *, is_replacement: bool) -> StackResource | None:
     """Return the record of the existing table that takes the place of `new`, or None. Raises PropertyError.
 
-    A generated name would never collide. So it is an error here if the application would get an empty table instead.
+    A new table with a generated name never collides, so it would silently give the application an empty table. Hence
+    a candidate with such a name that may not be adopted is an error, unless the stack has retained it on purpose.
     """
     is_named = "TableName" in new.definition
     found = [] if is_replacement and not is_named else namesakes(stack, new, site)
     lost = [each for each in found if each.name not in site.adoption.retained]
-    if not (chosen := [each for each in lost or found if site.adoption.allows(each)]):
+    candidates = lost or found  # a table that was retained on purpose is the second choice
+    chosen = [each for each in candidates if site.adoption.allows(each)]
+    if not chosen:
         if lost and not is_named:
             raise PropertyError(
                 f"The table {lost[0].name} exists outside this stack, and has a name that the stack generates for "
@@ -37,7 +44,7 @@ def adopted(stack: Stack, new: StackResource, site: Site, *, is_replacement: boo
             )
         return None
     if len(chosen) > 1:
-        names = ", ".join(each.name for each in chosen[:10])
+        names = ", ".join(each.name for each in chosen[:_NAMES_SHOWN_MAX])
         raise PropertyError(f"Several tables could be adopted: {names}. Give the TableName of one of them.")
     check_unowned(chosen[0].name, chosen[0].table_id, site.adoption.owners)
     return adoption_record(new, chosen[0], site)
@@ -53,7 +60,8 @@ def namesakes(stack: Stack, new: StackResource, site: Site) -> list[Table]:
             for each in site.topology.table_names()
             if each.startswith(prefix) and re.fullmatch("[0-9A-F]{12}", each[len(prefix) :])
         ]
-        if (current := stack.resources.get(new.logical_id)) is not None and current.physical_id in names:
+        current = stack.resources.get(new.logical_id)
+        if current is not None and current.physical_id in names:
             names = [current.physical_id]
     own = {each.fixed_id for each in (new, *stack.resources.values(), *stack.replaced)}
     tables = (site.topology.table_named(name) for name in names)
@@ -67,14 +75,18 @@ def check_unowned(name: str, table_id: str, owners: Mapping[str, str]) -> None:
 
 
 def adoption_record(new: StackResource, table: Table, site: Site) -> StackResource:
-    """Treat the adoption as an update from the table as it is. What the template does not mention stays."""
+    """Return the stack's record for an adopted table. Raises PropertyError if the template does not fit the table.
+
+    The record describes an update from the table as it is now. Settings that the template does not mention stay.
+    """
     wanted = new.definition
     site.dry_run("CreateTable", create_request(table.name, wanted), None)  # the comparison needs a valid definition
     if differing := _mismatch(new, table):
         raise PropertyError(
             f"The table {table.name} cannot be adopted, because the template differs from it in {differing}.", differing
         )
-    before = _only(live_definition(table, [wanted], wanted.keys()), wanted.keys() - {"Scaling"})
+    live = live_definition(table, [wanted], wanted.keys())
+    before = _only(live, wanted.keys() - {"Scaling"})
     if stream := before.get("StreamSpecification"):
         before["StreamSpecification"] = _only(stream, wanted["StreamSpecification"])
     for name, index in before.get(INDEXES, {}).items():
@@ -100,7 +112,8 @@ def _mismatch(new: StackResource, table: Table) -> str:
     def wanted(kind: str) -> dict[str, object]:
         return layouts(tuple(map(index_of, new.definition.get(kind, {}).values())))
 
-    types, existing = new.definition["AttributeDefinitions"], layouts(table.derived_indexes)
+    types = new.definition["AttributeDefinitions"]
+    existing = layouts(table.derived_indexes)
     differs = {
         "KeySchema": keys_of(new.definition) != table.keys,
         "AttributeDefinitions": any(table.attribute_types.get(name, kind) != kind for name, kind in types.items()),

@@ -1,4 +1,4 @@
-"""Describes a table as it is now, in the form of a definition. Pure.
+"""Describes a table as it is now, as a *definition*: the canonical form of its CloudFormation properties. Pure.
 
 A table may differ from its stack's record, because somebody has changed it or because it is being adopted. A rollback
 returns to this description, so it keeps what others have set.
@@ -18,6 +18,7 @@ from trizone.dynamo.scaling import find_target
 from trizone.dynamo.table import Attachments, Index, Table
 
 _CAPACITY: Final = ("BillingMode", "ProvisionedThroughput", "OnDemandThroughput", INDEXES)
+"""Properties that depend on each other, so that either all or none get their present values."""
 
 
 def differing(definitions: list[Definition]) -> set[str]:
@@ -31,18 +32,19 @@ def live_definition(table: Table, known: list[Definition], members: Collection[s
 
     It has those indexes, replicas and tags of the known definitions that the table has, and no others.
     """
-    members = {*members, *(_CAPACITY if any(name in members for name in _CAPACITY) else ())}
+    if any(name in members for name in _CAPACITY):
+        members = {*members, *_CAPACITY}
     live = known[0] | {name: value for name, value in _settings(table, known).items() if name in members}
     for kind, indexes in ((INDEXES, table.global_indexes), (VECTORS, table.vector_indexes)):
         defined = _merged(each.get(kind, {}) for each in known)
         live[kind] = {each.name: defined[each.name] for each in indexes if each.name in defined}
-    for index in table.global_indexes if INDEXES in members else ():
-        if index.name in live[INDEXES]:
+    for index in table.global_indexes:
+        if INDEXES in members and index.name in live[INDEXES]:
             live[INDEXES][index.name] = without_empty(live[INDEXES][index.name] | _of_owner(table, index))
     replicas = _merged(each.get("Replicas", {}) for each in known)
     live["Replicas"] = {region: each for region, each in replicas.items() if is_replica(table, region)}
     live["AttributeDefinitions"] = _merged(each["AttributeDefinitions"] for each in known) | table.attribute_types
-    if not live["Replicas"] or table.journal is None:
+    if not live["Replicas"] or table.journal is None:  # only a strongly consistent table has a journal
         live |= {MODE: {}, WITNESSES: []}
     else:
         live |= {MODE: "STRONG", WITNESSES: [table.journal.witness] if table.journal.witness else []}
@@ -56,7 +58,8 @@ def _merged(parts: Iterable[dict[str, Any]]) -> dict[str, Any]:
 
 def _settings(table: Table, known: list[Definition]) -> Definition:
     """Return the properties that change in place. An empty value stands for one that is off."""
-    keys, active = {key for each in known for key in each.get("Tags", ())}, table.destination
+    keys = {key for each in known for key in each.get("Tags", ())}
+    active = table.destination
     recovery = {"PointInTimeRecoveryEnabled": True, "RecoveryPeriodInDays": table.recovery_days}
     precision = {"ApproximateCreationDateTimePrecision": active.precision} if active and active.precision else {}
     return {
@@ -101,6 +104,7 @@ def _scaling(table: Table, known: list[Definition]) -> Definition:
 
 
 def _stream(table: Table, known: list[Definition]) -> Definition:
+    """Return the table's StreamSpecification, with only those tags that the known definitions name."""
     if table.stream is None:
         return {}
     attached = table.stream_attachments.get(table.stream.label, Attachments())

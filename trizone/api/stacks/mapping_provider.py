@@ -1,4 +1,9 @@
-"""The provider of AWS::Lambda::EventSourceMapping. Pure."""
+"""Implements the CloudFormation resource AWS::Lambda::EventSourceMapping, a stream's trigger of a function. Pure.
+
+`provider.Provider` documents the methods. A resource's *definition* holds its properties, its `earlier` definitions are
+those that it is being updated from, and its `fixed_id` is the mapping's UUID. It is *unsettled* until its creation or
+update is complete. A `Site` is the cluster at one moment.
+"""
 
 # ruff: noqa: ARG002 - the providers share one interface
 from __future__ import annotations
@@ -36,13 +41,21 @@ _DEFAULTS: Final = {
 }
 """What an update sends for an option that the template no longer has."""
 _SKIPPING: Final = (
-    *("FunctionName", "FilterCriteria", "MaximumRetryAttempts", "MaximumRecordAgeInSeconds", "FunctionResponseTypes"),
+    "FunctionName",
+    "FilterCriteria",
+    "MaximumRetryAttempts",
+    "MaximumRecordAgeInSeconds",
+    "FunctionResponseTypes",
 )
-"""The options under which a record may be passed over that the function would have got before."""
+"""The options whose change can make the mapping skip records that the function would otherwise have received."""
 
 
 class MappingProvider(Provider):
-    """Its UUID is recorded before its creation. It is made and changed late, because no delivery can be taken back."""
+    """The provider of event source mappings.
+
+    A mapping's UUID is recorded before its creation. It is created and changed in a late stage of the deployment,
+    because no delivery can be undone.
+    """
 
     def define(self, properties: object, site: Site) -> Definition:
         definition: Definition = conform(MAPPING_PROPERTIES, properties)
@@ -84,8 +97,11 @@ class MappingProvider(Provider):
         return resource.definition | {name: shown[name] for name in _touched(resource)} | {"Tags": tags}
 
     def steps(self, resource: StackResource, stage: Stage) -> Iterable[Step]:
-        step = {Stage.SETTINGS: _tagging, Stage.MAPPINGS: self.apply}.get(stage)
-        return (partial(step, resource),) if step else ()
+        if stage is Stage.SETTINGS:
+            return (partial(_tagging, resource),)
+        if stage is Stage.MAPPINGS:
+            return (partial(self.apply, resource),)
+        return ()
 
     def apply(self, resource: StackResource, site: Site) -> Requests:
         if not self.exists(resource, site):
@@ -115,7 +131,10 @@ def is_duplicate(mapping: StackResource, new: Definition, site: Site) -> bool:
 
 
 def check_starting_position(old: StackResource, new: Definition, site: Site) -> None:
-    """Raise PropertyError if a strict rule refuses the change. AWS would make a duplicate before it deletes `old`."""
+    """Refuse a change of StartingPosition with PropertyError, if the setting `strict` asks for that.
+
+    On AWS this change fails, because the replacement would be a duplicate until `old` is deleted.
+    """
     is_moved = old.definition["StartingPosition"] != new["StartingPosition"]
     if is_moved and StrictRule.STARTING_POSITION_CHANGE in site.strict_rules and is_duplicate(old, new, site):
         raise PropertyError(
@@ -137,7 +156,7 @@ def rewound_mapping(stack: Stack, new: StackResource, site: Site) -> StackResour
 
 
 def duplicates(resources: Iterable[StackResource], rewound: Container[str], site: Site) -> Iterator[tuple[str, str]]:
-    """Yield the logical id of each unsettled mapping whose stream and function would have another one, and that one.
+    """Yield (logical id, other mapping) for each unsettled mapping that would share its stream and function.
 
     The other one is named by its logical id if it is unsettled too, and otherwise by its UUID. The mappings whose UUIDs
     are in `rewound` do not count.
@@ -149,14 +168,17 @@ def duplicates(resources: Iterable[StackResource], rewound: Container[str], site
         function = options.function_arn(each.definition["FunctionName"], _arns(site))
         pairs[each.fixed_id] = (each.definition["EventSourceArn"], function)
     first: dict[tuple[str, str], str] = {}
-    for uuid in sorted(pairs, key={each.fixed_id for each in changing}.__contains__):
+    changing_uuids = {each.fixed_id for each in changing}
+    for uuid in sorted(pairs, key=lambda each: each in changing_uuids):  # unchanged mappings have precedence
         first.setdefault(pairs[uuid], uuid)
     for each in changing:
-        if (other := first[pairs[each.fixed_id]]) != each.fixed_id:
+        other = first[pairs[each.fixed_id]]
+        if other != each.fixed_id:
             yield each.logical_id, next((twin.logical_id for twin in changing if twin.fixed_id == other), other)
 
 
 def _touched(resource: StackResource) -> list[str]:
+    """Return the names of the options that the template changes."""
     wanted = resource.definition
     return [name for name in _DEFAULTS if any(each.get(name) != wanted.get(name) for each in resource.earlier)]
 
@@ -170,10 +192,12 @@ def _changed_options(resource: StackResource, site: Site) -> Definition:
 
 
 def _tagging(resource: StackResource, site: Site) -> Requests:
+    """Yield the requests that update the tags of an existing mapping."""
     if MAPPINGS.get(site.topology.records, resource.fixed_id) is None:
         return
     wanted = resource.definition["Tags"]
-    if dropped := {key for each in resource.earlier for key in each["Tags"]} - wanted.keys():
+    earlier_keys = {key for each in resource.earlier for key in each["Tags"]}
+    if dropped := earlier_keys - wanted.keys():
         yield "lambda:UntagResource", {"Resource": _arn(resource, site), "TagKeys": sorted(dropped)}
     if wanted and resource.touches(lambda each: each["Tags"]):
         yield "lambda:TagResource", {"Resource": _arn(resource, site), "Tags": wanted}

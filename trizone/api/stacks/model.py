@@ -1,4 +1,8 @@
-"""What is stored of a stack and its change sets. Times are seconds since the epoch. Pure."""
+"""Defines the stored records of CloudFormation stacks and change sets. Times are seconds since the epoch. Pure.
+
+A resource's *logical id* is its name in the template, and its *physical id* its name in the cluster. Its *fixed id*,
+such as a TableId, tells it from a later resource of the same name. A *provider* implements one type of resource.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +20,8 @@ Definition: TypeAlias = dict[str, Any]
 TABLE_TYPES: Final = (TABLE, GLOBAL_TABLE)
 STACK_TYPE: Final = "AWS::CloudFormation::Stack"
 MASK: Final = "****"
+"""What replaces the value of a NoEcho parameter in any text that callers see."""
+_SHORT_SECRET_LENGTH_MAX: Final = 3
 REVIEW: Final = "REVIEW_IN_PROGRESS"
 
 EVENTS_KEPT: Final = 1_000
@@ -53,7 +59,11 @@ class StackResource(msgspec.Struct, omit_defaults=True):
         return self.is_created and not self.earlier
 
     def touches(self, part: Callable[[Definition], object]) -> bool:
-        """Whether this part must be applied. As on AWS, one that the template does not change is left as it is."""
+        """Return whether the deployment must apply the part of a definition that the function `part` selects.
+
+        That is so for a new resource, or if the part has changed. As on AWS, a part that the template does not change
+        is left as it is, even if somebody has changed it in the cluster.
+        """
         return not self.is_created or any(part(each) != part(self.definition) for each in self.earlier)
 
 
@@ -63,10 +73,10 @@ def is_same(one: StackResource, other: StackResource) -> bool:
 
 
 class StackInput(msgspec.Struct, omit_defaults=True):
-    """What a caller deploys. `parameters` include defaults, and `hidden` names those with NoEcho.
+    """The input of a deployment. `parameters` include defaults, and `hidden` names those with NoEcho.
 
     `exposed` are the hidden ones that deployed resources or outputs refer to. `former` are the values of such
-    parameters in earlier inputs, which names and outputs have until an update is complete.
+    parameters in earlier inputs, which names and outputs may contain until an update is complete.
     """
 
     template: str = ""
@@ -79,23 +89,28 @@ class StackInput(msgspec.Struct, omit_defaults=True):
     description: str = ""
 
     def after(self, before: StackInput) -> StackInput:
-        """This input, which also hides the secrets of the one before it."""
+        """Return a copy of this input that also hides the secrets of the previous one."""
         values = (before.parameters.get(name, "") for name in before.exposed)
         return msgspec.structs.replace(self, former=sorted({*before.former, *values}))
 
     def hide(self, text: str) -> str:
-        """A message without the values of NoEcho parameters."""
+        """Mask the values of all NoEcho parameters in a message."""
         return self._masked(text, self.hidden)
 
     def hide_in_value(self, text: str) -> str:
-        """A name or output without them. A function's password "test" must not spoil the table `test-orders`."""
+        """Mask only the `exposed` secrets in a name or output.
+
+        For example, a function's password "test" must not garble the name of the table `test-orders`.
+        """
         return self._masked(text, self.exposed)
 
     def _masked(self, text: str, names: list[str]) -> str:
-        """Very short values count only as whole words."""
+        """Mask the values of these parameters and the `former` ones. Very short values count only as whole words."""
         values = {self.parameters.get(name, "") for name in names}.union(self.former)
-        for value in sorted(values | {part.strip() for each in values for part in each.split(",")}, key=len)[::-1]:
-            if len(value) > 3:
+        list_elements = {part.strip() for each in values for part in each.split(",")}
+        longest_first = sorted(values | list_elements, key=len)[::-1]
+        for value in longest_first:
+            if len(value) > _SHORT_SECRET_LENGTH_MAX:
                 text = text.replace(value, MASK)
             elif value and value in text:
                 text = re.sub(rf"(?<![^\W_]){re.escape(value)}(?![^\W_])", MASK, text)
@@ -161,13 +176,12 @@ class Stack(msgspec.Struct, omit_defaults=True):
     def report(self, status: str, now: float, reason: str = "", resource: StackResource | None = None) -> None:
         """Set the status of a resource or the stack, and add the event."""
         subject = resource or self
-        subject.status, subject.reason = status, self.input.hide(reason)[:REASON_LENGTH_MAX]
+        subject.status = status
+        subject.reason = self.input.hide(reason)[:REASON_LENGTH_MAX]
         names = (self.name, self.id, STACK_TYPE)
         if resource is not None:
-            names, resource.updated = (
-                (resource.logical_id, self.input.hide_in_value(resource.physical_id), resource.type),
-                now,
-            )
+            names = (resource.logical_id, self.input.hide_in_value(resource.physical_id), resource.type)
+            resource.updated = now
         number = self.events[-1].number + 1 if self.events else 1
         self.events.append(StackEvent(number, now, *names, status, subject.reason, self.token))
         del self.events[:-EVENTS_KEPT]
@@ -183,7 +197,10 @@ class Stack(msgspec.Struct, omit_defaults=True):
         for resource in self.resources.values():
             if resource.status.endswith("_IN_PROGRESS"):
                 self.report(resource.status.replace("IN_PROGRESS", "FAILED"), now, reason, resource)
-        self.report(f"{self.status.partition('_')[0].replace('ROLLBACK', 'CREATE')}_FAILED", now, reason)
+        operation = self.status.partition("_")[0]
+        if operation == "ROLLBACK":  # of a creation; that of an update begins with UPDATE
+            operation = "CREATE"
+        self.report(f"{operation}_FAILED", now, reason)
 
 
 class ResourceChange(msgspec.Struct, omit_defaults=True):
@@ -246,8 +263,9 @@ class ChangeSet(msgspec.Struct, omit_defaults=True):
 
 
 class PropertyError(Exception):
-    """Why a resource cannot be made or changed. `path` leads from its Properties to the cause."""
+    """An error that prevents creating or changing a resource. `path` leads from its Properties to the cause."""
 
     def __init__(self, message: str, *path: str | int) -> None:
         super().__init__(message)
-        self.message, self.path = message, path
+        self.message = message
+        self.path = path

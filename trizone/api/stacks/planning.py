@@ -60,6 +60,7 @@ PROVIDERS: Final[dict[str, Provider]] = {
     kinds.MAPPING: MappingProvider(),
 }
 SETTLED: Final = ("CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE")
+"""The statuses of a stack that has no unfinished work."""
 _SHOWN_AS: Final = {"Scaling": "AutoScalingSettings"}
 """The keys of a definition that a change set shows under another name."""
 
@@ -69,7 +70,7 @@ class ExportConflictError(TemplateError):
 
 
 class Decision(NamedTuple):
-    """What becomes of one resource of the template.
+    """The decision about one resource of the template.
 
     `resource` is the record to store. `old` is what it was, or None if it is new or was missing. `is_new` says that a
     physical resource must be created, which with an `old` one is a replacement. `adopts` says that an existing one
@@ -89,7 +90,8 @@ def decide(
 
     `deployed` supplies the values of the resources to which it refers.
     """
-    declared, current = template.resources[logical_id], stack.resources.get(logical_id)
+    declared = template.resources[logical_id]
+    current = stack.resources.get(logical_id)
     provider = PROVIDERS[declared.type]
     if current is not None and current.type != declared.type:
         raise _type_change_error(logical_id)
@@ -97,9 +99,9 @@ def decide(
     policies = {"deletion_policy": declared.deletion_policy, "replace_policy": declared.update_replace_policy}
     old = current if current is not None and provider.exists(current, site) else None
     # An interrupted replacement may be taken back: the old resource is still there, with its items.
-    for kept in (
-        each for each in reversed(stack.replaced) if (each.logical_id, each.type) == (logical_id, declared.type)
-    ):
+    for kept in reversed(stack.replaced):
+        if kept.logical_id != logical_id or kept.type != declared.type:
+            continue
         if kept.definition == definition and provider.exists(kept, site) and not (old and old.definition == definition):
             return Decision(replace(kept, **policies), old, is_new=False)
     if old is not None and old.type == kinds.MAPPING:
@@ -107,11 +109,15 @@ def decide(
     if old is not None and not provider.replaces(old, definition):
         return Decision(replace(redefined(old, definition), **policies), old, is_new=False)
     new = replace(StackResource(logical_id, declared.type, "", "", definition), **policies)
-    if not template.is_nested(logical_id) and (existing := taken_over(new, provider, site)):
-        return Decision(existing, old, is_new=False, adopts=True)
+    if not template.is_nested(logical_id):
+        existing = taken_over(new, provider, site)
+        if existing is not None:
+            return Decision(existing, old, is_new=False, adopts=True)
     new.physical_id, new.fixed_id = provider.identify(logical_id, definition, str(derived_id(seed, logical_id)), site)
-    if new.type in TABLE_TYPES and (existing := adopted(stack, new, site, is_replacement=old is not None)):
-        return Decision(existing, old, is_new=False, adopts=True)
+    if new.type in TABLE_TYPES:
+        existing = adopted(stack, new, site, is_replacement=old is not None)
+        if existing is not None:
+            return Decision(existing, old, is_new=False, adopts=True)
     return Decision(new, old, is_new=True)
 
 
@@ -125,12 +131,18 @@ def redefined(resource: StackResource, definition: Definition) -> StackResource:
 
 def values_of(resources: Mapping[str, StackResource], site: Site) -> Deployed:
     """Return the function that resolves Ref and Fn::GetAtt for these resources."""
-    return lambda logical_id, name: PROVIDERS[(each := resources[logical_id]).type].attribute(each, name, site)
+
+    def resolve(logical_id: str, name: str) -> str | None:
+        resource = resources[logical_id]
+        return PROVIDERS[resource.type].attribute(resource, name, site)
+
+    return resolve
 
 
 def outputs_of(template: StackTemplate, deployed: Deployed) -> list[StackOutput]:
     """Return the template's outputs whose values are known."""
-    return [StackOutput(*each) for each in template.outputs(deployed)[0]]
+    known, _ = template.outputs(deployed)
+    return [StackOutput(*each) for each in known]
 
 
 def make_plan(
@@ -151,9 +163,11 @@ def make_plan(
     if not any(change.error for change in plan.changes):
         deployed = values_of(planner.resources, site)
         outputs = outputs_of(template, deployed)
-        plan.warnings += [f"The output {key} is left out: {why}." for key, why in template.outputs(deployed)[1].items()]
+        _, left_out = template.outputs(deployed)
+        plan.warnings += [f"The output {key} is left out: {why}." for key, why in left_out.items()]
         taken = taken_parts(site, planner.resources.values(), [each.export for each in outputs])
-        if reason := export_conflict(stack, outputs, others, {name for each in taken for name in each.exports}):
+        taken_exports = {name for each in taken for name in each.exports}
+        if reason := export_conflict(stack, outputs, others, taken_exports):
             raise ExportConflictError(reason, ("Outputs",))
         for parent, resources, exports in taken:
             names = [each.logical_id for each in resources] + [f"the export {each}" for each in sorted(exports)]
@@ -182,7 +196,8 @@ def export_conflict(
     wanted = {each.export: each.value for each in outputs if each.export}
     changed = {each.export for each in own if each.export and wanted.get(each.export) != each.value}
     for other in others:
-        if taken := wanted.keys() & {each.export for each in other.outputs if each.export not in taken_exports}:
+        other_exports = {each.export for each in other.outputs if each.export not in taken_exports}
+        if taken := wanted.keys() & other_exports:
             return f"Export with name {min(taken)} is already exported by stack {other.name}"
         if used := changed.intersection(other.imports):
             verb = "updated" if min(used) in wanted else "deleted"
@@ -198,10 +213,11 @@ def obsolete(stack: Stack, template: StackTemplate | None = None) -> list[tuple[
     succeeded.
     """
     kept = {name: each.update_replace_policy for name, each in template.resources.items()} if template else {}
-    replaced = [
-        (each, {each.replace_policy, kept.get(each.logical_id, each.deletion_policy)} != {"Delete"})
-        for each in stack.replaced
-    ]
+    replaced = []
+    for resource in stack.replaced:
+        present_policy = kept.get(resource.logical_id, resource.deletion_policy)
+        is_retained = resource.replace_policy != "Delete" or present_policy != "Delete"
+        replaced.append((resource, is_retained))
     removed = [(each, each.deletion_policy != "Delete") for name, each in stack.resources.items() if name not in kept]
     found = [(each, retains or each.is_adopting) for each, retains in (*replaced, *removed)]
     found.reverse()
@@ -212,14 +228,18 @@ class _Planner:
     """Builds one plan, from the template's resources in their order and then the obsolete ones."""
 
     def __init__(self, stack: Stack, template: StackTemplate, seed: str, site: Site) -> None:
-        self._stack, self._template, self._seed, self._site = stack, template, seed, site
+        self._stack = stack
+        self._template = template
+        self._seed = seed
+        self._site = site
         self.plan = StackPlan(skipped={each.logical_id: each.type for each in template.skipped})
         self.resources: dict[str, StackResource] = {}  # the predicted records, by logical id
         self.losses: list[TableLoss] = []
 
     def add(self, logical_id: str) -> None:
         """Add the change for one of the template's resources to the plan, unless it stays as it is."""
-        declared, current = self._template.resources[logical_id], self._stack.resources.get(logical_id)
+        declared = self._template.resources[logical_id]
+        current = self._stack.resources.get(logical_id)
         if any(each not in self.resources for each in declared.depends_on):
             return  # a resource that it depends on has failed, and that change has the error
         change = ResourceChange("Modify" if current else "Add", logical_id, declared.type)
@@ -229,7 +249,8 @@ class _Planner:
                 return
         except (PropertyError, ApiError) as error:
             inside = error.path if isinstance(error, PropertyError) else ()
-            change.error, change.path = error.message, ("Resources", logical_id, "Properties", *inside)
+            change.error = error.message
+            change.path = ("Resources", logical_id, "Properties", *inside)
         self.plan.changes.append(change)
 
     def remove_obsolete(self) -> None:
@@ -238,15 +259,7 @@ class _Planner:
             if any(is_same(resource, each) for each in self.resources.values()) and resource in self._stack.replaced:
                 continue  # the template takes this replaced resource back
             change = ResourceChange("Remove", resource.logical_id, resource.type, resource.physical_id)
-            if self.plan.skipped.get(resource.logical_id, resource.type) != resource.type:
-                change.error = _type_change_error(resource.logical_id).message
-                change.path = ("Resources", resource.logical_id)
-            elif resource.type in TABLE_TYPES and (unseen := self._unseen(resource.logical_id)):
-                change.error = f"This would remove the table {resource.physical_id} from the stack. {unseen[1]}"
-                change.path = ("Resources", unseen[0])
-            elif resource.type == kinds.MAPPING and not retains and (unseen := self._unresolved_successor(resource)):
-                change.error = f"This would delete the mapping {resource.logical_id} and its records. {unseen[1]}"
-                change.path = ("Resources", unseen[0])
+            self._check_removal(change, resource, retains=retains)
             self._plan_removal(change, resource, retains=retains)
             self.plan.changes.append(change)
 
@@ -256,7 +269,8 @@ class _Planner:
         rewound = [old for each in mappings if (old := rewound_mapping(self._stack, each, self._site))]
         self.plan.irreversible += [f"{each.logical_id}: The function gets all records again." for each in rewound]
         found = dict(duplicates(mappings, {each.fixed_id for each in rewound}, self._site))
-        for change in [each for each in self.plan.changes if each.logical_id in found and each.action != "Remove"]:
+        conflicting = [each for each in self.plan.changes if each.logical_id in found and each.action != "Remove"]
+        for change in conflicting:
             change.error = f"A mapping of this stream and function already exists: {found[change.logical_id]}."
             change.path = ("Resources", change.logical_id, "Properties")
             if self._yields_to(change.logical_id, found[change.logical_id]):
@@ -264,8 +278,29 @@ class _Planner:
                 self.plan.skipped[change.logical_id] = self.resources.pop(change.logical_id).type
                 self.plan.changes.remove(change)
 
+    def _check_removal(self, change: ResourceChange, resource: StackResource, *, retains: bool) -> None:
+        """Set the change's error if the resource only seems obsolete, because a part of the template was skipped."""
+        if self.plan.skipped.get(resource.logical_id, resource.type) != resource.type:
+            change.error = _type_change_error(resource.logical_id).message
+            change.path = ("Resources", resource.logical_id)
+        elif resource.type in TABLE_TYPES:
+            unseen = self._unseen(resource.logical_id)
+            if unseen is not None:
+                skipped_id, reason = unseen
+                change.error = f"This would remove the table {resource.physical_id} from the stack. {reason}"
+                change.path = ("Resources", skipped_id)
+        elif resource.type == kinds.MAPPING and not retains:
+            successor = self._unresolved_successor(resource)
+            if successor is not None:
+                skipped_id, reason = successor
+                change.error = f"This would delete the mapping {resource.logical_id} and its records. {reason}"
+                change.path = ("Resources", skipped_id)
+
     def _yields_to(self, logical_id: str, duplicate: str) -> bool:
-        """Return whether a mapping is skipped: it is nested, new to its stream, and has a duplicate elsewhere."""
+        """Return whether to skip a mapping rather than fail, because `duplicate` has its stream and function.
+
+        That is so if it comes from a nested template, is new to its stream, and the duplicate is outside this stack.
+        """
         if StrictRule.NESTED_RESOURCE_TWICE in self._site.strict_rules:
             return False
         old = self._stack.resources.get(logical_id)
@@ -275,11 +310,16 @@ class _Planner:
         return self._template.is_nested(logical_id) and duplicate not in own and duplicate not in self.resources
 
     def _unseen(self, logical_id: str) -> tuple[str, str] | None:
-        """Return what keeps the plan from seeing a resource that the project may still have, and the reason."""
+        """Return the logical id of a skipped part of the template that may declare this resource, and the reason.
+
+        That part is the resource itself, or a nested stack that can no longer be read. Return None if there is none.
+        """
         if logical_id in self._template.withheld:
             return logical_id, self._template.withheld[logical_id]
-        lost = (each for each in self._template.unread.items() if each[0] not in self._stack.skipped)
-        return next((each for each in lost if logical_id.startswith(kinds.nested_prefix(each[0]))), None)
+        for nested_id, reason in self._template.unread.items():
+            if nested_id not in self._stack.skipped and logical_id.startswith(kinds.nested_prefix(nested_id)):
+                return nested_id, reason
+        return None
 
     def _unresolved_successor(self, mapping: StackResource) -> tuple[str, str] | None:
         """Return the newly skipped trigger that stands for a live mapping whose table stays, and the reason.
@@ -287,9 +327,9 @@ class _Planner:
         Serverless derives a trigger's logical id from its stream, so one of the same function counts too.
         """
         table = mapping.definition["EventSourceArn"].partition("table/")[2].partition("/")[0]
-        goes = (each.physical_id for each, retains in obsolete(self._stack, self._template) if not retains)
+        deleted = (each.physical_id for each, retains in obsolete(self._stack, self._template) if not retains)
         is_live = mapping not in self._stack.replaced and PROVIDERS[mapping.type].exists(mapping, self._site)
-        if not self._template.unresolved_triggers or not is_live or not self._site.table_id(table) or table in goes:
+        if not self._template.unresolved_triggers or not is_live or not self._site.table_id(table) or table in deleted:
             return None
         for name, reason in self._template.unresolved_triggers.items():
             function = members(self._template.processed["Resources"][name].get("Properties")).get("FunctionName")
@@ -302,11 +342,13 @@ class _Planner:
 
     def _describe_change(self, change: ResourceChange, current: StackResource | None) -> bool:
         """Fill in `change` and check the resource. Return False if nothing changes."""
-        deployed, name = values_of(self.resources, self._site), change.logical_id
+        deployed = values_of(self.resources, self._site)
+        name = change.logical_id
         resource, old, is_new, adopts = decide(self._stack, self._template, name, deployed, self._seed, self._site)
-        provider, change.adopted_id = PROVIDERS[resource.type], resource.fixed_id if adopts else ""
+        change.adopted_id = resource.fixed_id if adopts else ""
         if old is None:
-            change.action, change.physical_id = "Add", resource.physical_id if resource.type in TABLE_TYPES else ""
+            change.action = "Add"
+            change.physical_id = resource.physical_id if resource.type in TABLE_TYPES else ""
             if is_new and current is not None and current.is_created:
                 self.plan.warnings.append(f"{name}: {current.physical_id} was deleted outside the stack.")
             if adopts:
@@ -326,17 +368,22 @@ class _Planner:
                 check_new_replicas(old, resource.definition, self._site)
                 check_new_indexes(old, resource.definition, self._site)
         if not resource.is_settled:
-            self._check_name(resource)
-            self.plan.warnings += [f"{name}: {each}" for each in provider.check(resource, self._site)]
-            lasting = (each for stage in Stage for each in provider.irreversible(resource, stage, self._site))
-            self.plan.irreversible += [f"{name}: {each}" for each in lasting]
-            self._check_denials(resource)
+            self._check_resource(name, resource)
         self._add_losses(change, losses_by_update(resource, self._site))
         self.resources[name] = resource
         return resource != current or not resource.is_settled or resource.is_adopting
 
+    def _check_resource(self, name: str, resource: StackResource) -> None:
+        """Check a new or changed resource, and add its warnings and irreversible changes to the plan."""
+        provider = PROVIDERS[resource.type]
+        self._check_name(resource)
+        self.plan.warnings += [f"{name}: {each}" for each in provider.check(resource, self._site)]
+        irreversible = (each for stage in Stage for each in provider.irreversible(resource, stage, self._site))
+        self.plan.irreversible += [f"{name}: {each}" for each in irreversible]
+        self._check_denials(resource)
+
     def _check_denials(self, table: StackResource) -> None:
-        """Raise PropertyError if a Deny that is left out for an unknown value may be one that is in force now."""
+        """Raise PropertyError if the update may drop a Deny from a resource policy because a value is unknown."""
         if (unknown := self._template.omitted_denials.get(table.logical_id)) is None:
             return
         kept = list(denials(table.definition))
@@ -363,7 +410,9 @@ class _Planner:
             return
         if resource.type == kinds.MAPPING and change.action == "Remove" and resource not in self._stack.replaced:
             self.plan.irreversible.append(f"{change.logical_id}: The mapping is deleted, with its waiting records.")
-        elif (table := own_table(resource, self._site)) is not None and table.deletion_protection:
+            return
+        table = own_table(resource, self._site)
+        if table is not None and table.deletion_protection:
             self.plan.warnings.append(
                 f"{change.logical_id}: {table.name} is protected against deletion, so it stays, outside the stack."
             )
@@ -378,7 +427,8 @@ class _Planner:
 
 def _differences(old: StackResource, new: StackResource) -> Iterator[str]:
     """Yield the names of the properties and policies that change, counting definitions still partly in effect."""
-    for name in sorted({*old.definition, *new.definition, *(key for each in old.earlier for key in each)}):
+    earlier_names = {key for each in old.earlier for key in each}
+    for name in sorted({*old.definition, *new.definition, *earlier_names}):
         if any(each.get(name) != new.definition.get(name) for each in (old.definition, *old.earlier)):
             yield _SHOWN_AS.get(name, name)
     if old.deletion_policy != new.deletion_policy:

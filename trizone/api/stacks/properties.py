@@ -1,4 +1,4 @@
-"""The properties of each type of resource, from CloudFormation's resource schemas, and their check. Pure.
+"""Lists the properties of each resource type, from CloudFormation's schemas, and checks templates against them. Pure.
 
 A schema is a type, a list of one schema, or a dictionary of them in which "!" marks required members.
 """
@@ -156,7 +156,10 @@ _KINDS: Final = {str: "a string", int: "a whole number", float: "a number", bool
 
 
 def conform(schema: Any, value: Any, *path: str | int) -> Any:
-    """The value with the schema's types, and without empty lists and structures. Raises PropertyError."""
+    """Return the value converted to the schema's types, without members that are empty lists or structures.
+
+    Raises PropertyError, which locates the error by `path`, the keys and indexes that lead to the value.
+    """
     if isinstance(schema, Unsupported):
         raise PropertyError(f"Trizone does not support {path[-1]}. {schema}", *path)
     if isinstance(schema, dict):
@@ -169,15 +172,20 @@ def conform(schema: Any, value: Any, *path: str | int) -> Any:
 
 
 def _structure(schema: dict[str, Any], value: object, path: tuple[str | int, ...]) -> dict[str, Any]:
+    """Convert each member of a mapping, and refuse unknown members and missing required ones."""
     if not isinstance(value, dict):
         raise _wrong("a mapping", path)
-    members, found = {name.rstrip("!"): each for name, each in schema.items()}, {}
+    members = {name.rstrip("!"): each for name, each in schema.items()}
+    found: dict[str, Any] = {}
     for name, given in value.items():
         if name not in members:
             raise PropertyError(f"Encountered unsupported property {name}", *path, name)
-        if given is not None and (content := conform(members[name], given, *path, name)) not in ([], {}):
+        if given is None:
+            continue
+        content = conform(members[name], given, *path, name)
+        if content not in ([], {}):
             found[name] = content
-    if "Projection" in value:
+    if "Projection" in value:  # required, but it may be empty
         found.setdefault("Projection", {})
     for name in schema:
         if name.endswith("!") and name[:-1] not in found:
@@ -186,6 +194,7 @@ def _structure(schema: dict[str, Any], value: object, path: tuple[str | int, ...
 
 
 def _scalar(kind: type, value: object, path: tuple[str | int, ...]) -> object:
+    """Convert a scalar to `kind`. Templates may give numbers and booleans as strings, and the reverse."""
     if isinstance(value, str | int | float):
         text = str(value).lower() if isinstance(value, bool) else str(value)
         if kind is str:

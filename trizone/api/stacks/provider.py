@@ -1,4 +1,9 @@
-"""What the engine needs to know of a type of resource. Providers are pure: they only name requests."""
+"""Defines `Provider`, the interface through which CloudFormation stacks plan and deploy each type of resource.
+
+Providers are pure: they inspect a `Site`, a snapshot of the cluster, and yield the API requests that a deployment then
+sends. A *definition* is the canonical form of a resource's properties. A deployment runs in *stages* (`stages.py`), so
+that changes which cannot be undone come last.
+"""
 
 # ruff: noqa: ARG002 - the providers share one interface
 from __future__ import annotations
@@ -61,13 +66,14 @@ class Site(NamedTuple):
     strict_rules: frozenset[StrictRule] = frozenset()
 
     def table(self, name: str, table_id: str) -> Table | None:
-        """None also if the name belongs to another table."""
+        """Return the table with this name and TableId, or None if it is missing or another table has the name."""
         table = self.topology.table_named(name)
         return table if table is not None and table.table_id == table_id else None
 
     def table_id(self, name: str) -> str:
-        """Empty if there is no such table."""
-        return table.table_id if (table := self.topology.table_named(name)) else ""
+        """Return the TableId of the named table, or "" if there is none."""
+        table = self.topology.table_named(name)
+        return table.table_id if table else ""
 
     def local_tables(self, stack: Stack) -> LocalTables:
         """Return the function by which the stack's template learns of the cluster's tables."""
@@ -75,19 +81,21 @@ class Site(NamedTuple):
         dependents = frozenset((*stack.resources, *(each.key for each in stack.outputs)))
 
         def find(name: str) -> LocalTable | None:
-            if (table := self.topology.table_named(name)) is None or table.status == "DELETING":
+            table = self.topology.table_named(name)
+            if table is None or table.status == "DELETING":
                 return None
             stream_arn = f"{self.arn(name)}/stream/{table.stream.label}" if table.stream else ""
-            return LocalTable(stream_arn, table.table_id not in own and not self.adoption.allows(table), dependents)
+            is_foreign = table.table_id not in own and not self.adoption.allows(table)
+            return LocalTable(stream_arn, is_foreign, dependents)
 
         return find
 
     def arn(self, name: str) -> str:
-        """A table's."""
+        """Return the ARN of the named table."""
         return table_arn(self.region, self.account_id, name)
 
     def check_region(self, region: str, *path: str) -> None:
-        """Raises PropertyError unless it can have a replica."""
+        """Check that the cluster has this region for a replica. Raises PropertyError, located at `path`."""
         if region not in self.regions:
             wanted = ",".join(dict.fromkeys((self.region, *self.regions, region)))
             raise PropertyError(
@@ -96,35 +104,39 @@ class Site(NamedTuple):
 
 
 Step: TypeAlias = Callable[[Site], Iterable[ApiCall]]
-"""The requests that are still needed. It is asked again after any failure that may pass, and waits by raising
-`ResourceInUseException`."""
+"""A function that returns the requests that one part of a change still needs.
+It is called again after any transient failure, so it can wait by raising `ResourceInUseException`.
+"""
 
 
 class Provider:
-    """Methods raise PropertyError or ApiError."""
+    """The implementation of one type of resource. Methods raise PropertyError or ApiError."""
 
     def define(self, properties: object, site: Site) -> Definition:
         """Check the properties and return their canonical form."""
         raise NotImplementedError
 
     def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
-        """The physical and the fixed id of a new resource."""
+        """Return the physical id and the fixed id of a new resource, which may derive from the UUID `new_id`.
+
+        The fixed id, such as a TableId, tells the resource from a later one of the same name.
+        """
         raise NotImplementedError
 
     def exists(self, resource: StackResource, site: Site) -> bool:
-        """Whether the stack's own resource is there."""
+        """Return whether the stack's own resource exists in the cluster."""
         raise NotImplementedError
 
     def replaces(self, old: StackResource, new: Definition) -> bool:
-        """Whether the change needs a new resource. Raises if AWS refuses it."""
+        """Return whether the change needs a new resource. Raises if AWS refuses it."""
         raise NotImplementedError
 
     def collides(self, old: Definition, new: Definition) -> bool:
-        """Whether the old resource must go before its replacement can be made."""
+        """Return whether the old resource must be deleted before its replacement can be created."""
         return False
 
     def check(self, resource: StackResource, site: Site) -> list[str]:
-        """Raise what applying it would raise, as far as that is known now. Returns warnings."""
+        """Dry-run the change and return warnings. Raises what applying it would, as far as that is known now."""
         for step in self.steps(resource, Stage.SETTINGS):
             for name, request in step(site):
                 site.dry_run(name, request, None)
@@ -136,24 +148,28 @@ class Provider:
 
     def observe(self, resource: StackResource, site: Site) -> Definition | None:
         """Return the definition that undoes the changes which the resource is about to get. None if it is missing."""
-        return (resource.earlier or [resource.definition])[0] if self.exists(resource, site) else None
+        if not self.exists(resource, site):
+            return None
+        return resource.earlier[0] if resource.earlier else resource.definition
 
     def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:
-        """The value of "Ref" or an attribute. It is a prediction while the resource is unsettled."""
+        """Return the value of "Ref" or an attribute, or None. Until the resource is deployed it is a prediction."""
         return resource.physical_id if name in ("Ref", "Id") else None
 
     def steps(self, resource: StackResource, stage: Stage) -> Iterable[Step]:
-        """What creates or changes it in this stage."""
-        return () if stage else (lambda site: self.apply(resource, site),)
+        """Return the steps that create or change the resource in this stage."""
+        if stage is not Stage.SETTINGS:
+            return ()
+        return (lambda site: self.apply(resource, site),)
 
     def apply(self, resource: StackResource, site: Site) -> Iterable[ApiCall]:
-        """The only step of a simple resource."""
+        """Yield the requests that create or change a resource that needs only one step."""
         raise NotImplementedError
 
     def delete(self, resource: StackResource, site: Site) -> Iterable[ApiCall]:
-        """The step that deletes it."""
+        """Yield the requests that delete the resource itself."""
         raise NotImplementedError
 
     def deletion(self, resource: StackResource) -> Iterable[Step]:
-        """All steps of its deletion."""
+        """Return all steps of the resource's deletion. By default `delete` is the only one."""
         return (lambda site: self.delete(resource, site),)

@@ -1,4 +1,9 @@
-"""The providers of scalable targets and scaling policies. Their fixed id is their table's TableId. Pure."""
+"""Implements the CloudFormation resources of auto scaling: scalable targets and scaling policies. Pure.
+
+`provider.Provider` documents the methods. A resource's *definition* holds its properties, its `earlier` definitions are
+those that it is being updated from, and its `fixed_id` is the TableId of the table that it scales. A `Site` is the
+cluster at one moment.
+"""
 
 # ruff: noqa: ARG002 - the providers share one interface
 from __future__ import annotations
@@ -22,13 +27,13 @@ _SUSPENSIONS: Final = ("DynamicScalingInSuspended", "DynamicScalingOutSuspended"
 
 
 class TargetProvider(Provider):
-    """AWS::ApplicationAutoScaling::ScalableTarget."""
+    """The provider of AWS::ApplicationAutoScaling::ScalableTarget."""
 
     def define(self, properties: object, site: Site) -> Definition:
         definition: Definition = conform(TARGET_PROPERTIES, properties)
         definition.pop("RoleARN", None)  # AWS too uses the service-linked role
         actions = by_name(definition.pop("ScheduledActions", []), "ScheduledActionName", "ScheduledActions")
-        _table_name(definition)
+        _table_name(definition)  # validates the ResourceId
         return definition | {"ScheduledActions": {name: _with_times(each) for name, each in actions.items()}}
 
     def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
@@ -41,7 +46,8 @@ class TargetProvider(Provider):
         return _identity(old.definition) != _identity(new)
 
     def observe(self, resource: StackResource, site: Site) -> Definition | None:
-        if not self.exists(resource, site) or (live := _target(resource, site)) is None:
+        live = _target(resource, site) if self.exists(resource, site) else None
+        if live is None:
             return None
         known = {name for each in (resource.definition, *resource.earlier) for name in each["ScheduledActions"]}
         suspended = (live.scale_in_suspended, live.scale_out_suspended, live.schedule_suspended)
@@ -54,9 +60,11 @@ class TargetProvider(Provider):
 
     def apply(self, resource: StackResource, site: Site) -> Requests:
         wanted = resource.definition
-        is_missing, members = not self.exists(resource, site), {}
+        is_missing = not self.exists(resource, site)
+        members: dict[str, Any] = {}
+        # Unchanged bounds are not sent, so that those which a scheduled action has set stay.
         if is_missing or resource.touches(lambda each: (each["MinCapacity"], each["MaxCapacity"])):
-            members = {name: wanted[name] for name in ("MinCapacity", "MaxCapacity")}  # else an action's bounds stay
+            members = {name: wanted[name] for name in ("MinCapacity", "MaxCapacity")}
         if is_missing or resource.touches(lambda each: each.get("SuspendedState")):
             members["SuspendedState"] = dict.fromkeys(_SUSPENSIONS, False) | wanted.get("SuspendedState", {})
         yield _request("RegisterScalableTarget", wanted, **members)
@@ -79,7 +87,7 @@ class TargetProvider(Provider):
 
 
 class PolicyProvider(Provider):
-    """AWS::ApplicationAutoScaling::ScalingPolicy."""
+    """The provider of AWS::ApplicationAutoScaling::ScalingPolicy."""
 
     def define(self, properties: object, site: Site) -> Definition:
         definition: Definition = conform(POLICY_PROPERTIES, properties)
@@ -87,7 +95,7 @@ class PolicyProvider(Provider):
             definition |= dict(zip(_IDENTITY, definition.pop("ScalingTargetId").split("|"), strict=False))
         if any(name not in definition for name in _IDENTITY):
             raise PropertyError("Give ScalingTargetId, or ResourceId, ScalableDimension and ServiceNamespace.")
-        _table_name(definition)
+        _table_name(definition)  # validates the ResourceId
         return definition
 
     def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
@@ -105,7 +113,8 @@ class PolicyProvider(Provider):
         return _identity(old) == _identity(new)
 
     def observe(self, resource: StackResource, site: Site) -> Definition | None:
-        if not self.exists(resource, site) or (live := _target(resource, site)) is None or live.policy is None:
+        live = _target(resource, site) if self.exists(resource, site) else None
+        if live is None or live.policy is None:
             return None
         metric = {"PredefinedMetricSpecification": {"PredefinedMetricType": names.metric_name(live.dimension)}}
         configuration = {"TargetTrackingScalingPolicyConfiguration": metric | describe_configuration(live.policy)}
@@ -123,6 +132,7 @@ class PolicyProvider(Provider):
 
 
 def _identity(definition: Definition) -> dict[str, str]:
+    """Return the members that identify a scalable target."""
     return {name: definition[name] for name in _IDENTITY}
 
 
@@ -131,20 +141,24 @@ def _request(operation: str, definition: Definition, **members: object) -> ApiCa
 
 
 def _table_name(definition: Definition) -> str:
+    """Return the name of the table in the ResourceId. Raises PropertyError if that is malformed."""
     if (parts := names.RESOURCE_ID.fullmatch(definition["ResourceId"])) is None:
         raise PropertyError("ResourceId must be table/NAME or table/NAME/index/NAME.", "ResourceId")
     return parts[1]
 
 
 def _target(resource: StackResource, site: Site) -> ScalableTarget | None:
-    """The registered target, which outlives its table or index. None if the name is now another table's."""
-    name, index = _table_name(resource.definition), resource.definition["ResourceId"].partition("/index/")[2]
+    """Return the registered target, which outlives its table or index. None if the name is now another table's."""
+    name = _table_name(resource.definition)
+    index = resource.definition["ResourceId"].partition("/index/")[2]
     is_read = "Read" in resource.definition["ScalableDimension"]
     dimension = ScalingDimension("Read", index, site.region) if is_read else ScalingDimension("Write", index)
-    if (table := site.topology.table_named(name)) is not None and table.table_id != resource.fixed_id:
+    table = site.topology.table_named(name)
+    if table is not None and table.table_id != resource.fixed_id:
         return None
-    left = (each for each in LEFT_TARGETS.get(site.topology.records, name) or () if each.dimension == dimension)
-    return (find_target(table, dimension) if table else None) or next(left, None)
+    orphans = LEFT_TARGETS.get(site.topology.records, name) or ()  # of deleted tables and indexes
+    target = find_target(table, dimension) if table else None
+    return target or next((each for each in orphans if each.dimension == dimension), None)
 
 
 def _has_policy(resource: StackResource, site: Site) -> bool:
@@ -153,6 +167,7 @@ def _has_policy(resource: StackResource, site: Site) -> bool:
 
 
 def _action(live: ScheduledAction) -> dict[str, Any]:
+    """Return a stored scheduled action in the form that a definition has."""
     bounds = _given({"MinCapacity": live.minimum, "MaxCapacity": live.maximum})
     times = {"Schedule": live.schedule, "Timezone": live.timezone or None, "StartTime": live.start, "EndTime": live.end}
     return {"ScheduledActionName": live.name, "ScalableTargetAction": bounds, **_given(times)}
@@ -163,6 +178,7 @@ def _given(members: dict[str, Any]) -> dict[str, Any]:
 
 
 def _with_times(action: dict[str, Any]) -> dict[str, Any]:
+    """Convert the action's ISO 8601 times to seconds since the epoch, in place, and return it."""
     for member in {"StartTime", "EndTime"} & action.keys():
         try:
             moment = datetime.fromisoformat(action[member])

@@ -1,4 +1,4 @@
-"""The order of a deployment's steps, and what a plan says of those that no rollback can undo. Pure.
+"""Orders the steps of a CloudFormation deployment into stages, and describes those that no rollback can undo. Pure.
 
 All resources pass a stage before any enters the next. The stages from `IRREVERSIBLE` on cannot be undone. Among them,
 those that only use up a limit come first, and those that destroy data come last.
@@ -37,9 +37,17 @@ IRREVERSIBLE: Final = Stage.WARM_THROUGHPUT
 
 TABLE_STEPS: Final[dict[Stage, tuple[Callable[[TableState], Requests], ...]]] = {
     Stage.SETTINGS: (
-        *(requests.billing, requests.ceilings, requests.first_stream, requests.encryption, requests.new_indexes),
-        *(requests.protection, requests.longer_recovery, requests.attachments, requests.stream_attachments),
-        *(requests.insights, requests.new_replicas),
+        requests.billing,
+        requests.ceilings,
+        requests.first_stream,
+        requests.encryption,
+        requests.new_indexes,
+        requests.protection,
+        requests.longer_recovery,
+        requests.attachments,
+        requests.stream_attachments,
+        requests.insights,
+        requests.new_replicas,
     ),
     Stage.REPLICA_SETTINGS: (requests.settled_replicas, requests.auto_scaling),
     Stage.WARM_THROUGHPUT: (requests.warmth,),
@@ -48,19 +56,25 @@ TABLE_STEPS: Final[dict[Stage, tuple[Callable[[TableState], Requests], ...]]] = 
     Stage.MAPPINGS: (),
     Stage.KINESIS: (requests.kinesis,),
     Stage.OLD_REPLICAS: (
-        *(requests.old_replicas, requests.dissolving, requests.settled_replicas),
-        *(requests.stream, requests.new_stream_attachments),  # a stream that the removed replicas have held
+        requests.old_replicas,
+        requests.dissolving,
+        requests.settled_replicas,
+        requests.stream,  # it could not change while the removed replicas needed it
+        requests.new_stream_attachments,
     ),
     Stage.OLD_INDEXES: (requests.old_indexes,),
     Stage.RECOVERY: (requests.recovery,),
     Stage.TIME_TO_LIVE: (requests.time_to_live,),
 }
+"""A table's steps in each stage. A step yields the requests that are still needed, so none if nothing changes."""
 
 
 def irreversible_changes(state: TableState, stage: Stage) -> Iterator[str]:
     """Yield a sentence for each change that this stage makes to an existing table, and that cannot be undone."""
-    live, wanted = state.live, state.wanted
+    live = state.live
+    wanted = state.wanted
     before = state.resource.earlier[-1].get("Replicas", {}) if state.resource.earlier else {}
+    # The region, the old definition and the new definition of each replica that stays.
     replicas = [
         (region, before[region], each) for region, each in wanted.get("Replicas", {}).items() if region in before
     ]
@@ -71,7 +85,9 @@ def irreversible_changes(state: TableState, stage: Stage) -> Iterator[str]:
             places = [
                 f" in {region}" for region, old, new in replicas if old.get("TableClass") != new.get("TableClass")
             ]
-            for place in ([""] if any(requests.table_class(state)) else []) + places:
+            if any(requests.table_class(state)):
+                places.insert(0, "")  # the stack's own region
+            for place in places:
                 yield f"The table class changes{place}, which it may do twice in 30 days."
         case Stage.STREAMS if live.stream is not None and requests.changes_stream(state):
             successor = ", and one with another ARN follows it" if stream_view(wanted) else ""
@@ -97,6 +113,11 @@ def irreversible_changes(state: TableState, stage: Stage) -> Iterator[str]:
 
 
 def _lost_window(days_before: int, wanted: Definition, place: str) -> Iterator[str]:
-    if (days := recovery_days(wanted)) < days_before:
-        change = f"shortened to {days} days, so earlier times" if days else "disabled, so no past time"
-        yield f"Point-in-time recovery{place} is {change} {'cannot' if days else 'can'} be restored."
+    """Yield a sentence if the period of point-in-time recovery shrinks. `place` is "" or " in REGION"."""
+    days = recovery_days(wanted)
+    if days >= days_before:
+        return
+    if days:
+        yield f"Point-in-time recovery{place} is shortened to {days} days, so earlier times cannot be restored."
+    else:
+        yield f"Point-in-time recovery{place} is disabled, so no past time can be restored."

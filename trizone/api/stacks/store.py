@@ -46,9 +46,11 @@ class StackStore:
 
     def __init__(self, context: RowContext) -> None:
         self._context = context
-        self._stacks, self._deleted = self._rows(STACKS), self._rows("deleted")
+        self._stacks = self._rows(STACKS)
+        self._deleted = self._rows("deleted")
         # A revision is this store's random writer id, followed by the count of its saves.
-        self._writer, self._save_count = context.random.bytes(8).hex(), 0
+        self._writer = context.random.bytes(8).hex()
+        self._save_count = 0
 
     async def get(self, name: str) -> Stack | None:
         """Return the stack of this name, or None if there is none or it was deleted."""
@@ -60,14 +62,18 @@ class StackStore:
         found = []
         async for item in _items(self._stacks, STACK_PREFIX, 2 * STACKS_MAX):
             stack = await self._interrupt_if_expired(_decode(item, Stack))
-            stack.input.template, stack.resources, stack.replaced, stack.events = "", {}, [], []
+            stack.input.template = ""
+            stack.resources = {}
+            stack.replaced = []
+            stack.events = []
             found.append(stack)
         return found[::-1]
 
     async def besides(self, *names: str) -> AsyncIterator[Stack]:
         """Yield the undeleted stacks with other names, whole and one at a time."""
         async for item in _items(self._stacks, STACK_PREFIX, 2 * STACKS_MAX):
-            if (stack := _decode(item, Stack)).name not in names:
+            stack = _decode(item, Stack)
+            if stack.name not in names:
                 yield stack
 
     async def table_owners(self, *besides: str) -> dict[str, str]:
@@ -85,7 +91,8 @@ class StackStore:
     async def prepare_new(self) -> None:
         """Create the internal table if needed, and check that there is room for another stack."""
         await self._stacks.create_table(Feature.STACKS)
-        if sum([1 async for _ in _items(self._stacks, _STACK, STACKS_MAX)]) >= STACKS_MAX:
+        stack_count = sum([1 async for _ in _items(self._stacks, _STACK, STACKS_MAX)])
+        if stack_count >= STACKS_MAX:
             raise limit_exceeded(f"A region may have {STACKS_MAX} stacks; delete one first.")
 
     async def save(self, stack: Stack) -> bool:
@@ -95,12 +102,15 @@ class StackStore:
         unknown outcome neither blocks the next, nor overwrites it by arriving late.
         """
         self._save_count += 1
-        stack.saved, revision = self._context.clock.wall(), f"{self._writer}{self._save_count:012}"
+        stack.saved = self._context.clock.wall()
+        revision = f"{self._writer}{self._save_count:012}"
         fields: Item = {"revision": {"S": revision}, **_encode_to_fit(stack, revision)}
         values: Item = {":known": {"S": stack.revision}, ":own": {"S": self._writer}, ":new": {"S": revision}}
         condition = "revision = :known OR revision BETWEEN :own AND :new"
-        condition += "" if stack.revision else " OR attribute_not_exists(revision)"
-        if is_saved := await self._stacks.put(_STACK + stack.name, fields, condition, values):
+        if not stack.revision:
+            condition += " OR attribute_not_exists(revision)"
+        is_saved = await self._stacks.put(_STACK + stack.name, fields, condition, values)
+        if is_saved:
             stack.revision = revision
         return is_saved
 
@@ -127,7 +137,8 @@ class StackStore:
     async def add_change_set(self, stack: Stack, added: ChangeSet) -> bool:
         """Store a change set, after dropping the oldest to make room. Return False if its name is taken."""
         fields = _encode(added)
-        await self.drop_change_sets(stack, (await self.change_sets(stack))[: 1 - CHANGE_SETS_KEPT])
+        kept_count = CHANGE_SETS_KEPT - 1
+        await self.drop_change_sets(stack, (await self.change_sets(stack))[:-kept_count])
         return await self._rows(stack.id).put(_CHANGE_SET + added.name, fields, "attribute_not_exists(body)")
 
     async def drop_change_sets(self, stack: Stack, dropped: list[ChangeSet]) -> None:
@@ -138,7 +149,10 @@ class StackStore:
 
         If that cannot be stored now, the next operation stores it.
         """
-        if stack.is_busy and abs((now := self._context.clock.wall()) - stack.saved) > LEASE_S:
+        if not stack.is_busy:
+            return stack
+        now = self._context.clock.wall()
+        if abs(now - stack.saved) > LEASE_S:
             stack.interrupt(now)
             try:
                 if not await self.save(stack):
@@ -169,14 +183,18 @@ def unpack(packed: bytes, kind: type[_Row]) -> _Row:
 
 async def _items(rows: InternalRows, prefix: str, limit: int) -> AsyncIterator[Item]:
     """Yield up to `limit` rows whose names have this prefix, in descending order, reading a page at a time."""
+    if not await rows.has_table():
+        return
     before = ""
-    for _ in range(0, limit, PAGE_ROWS) if await rows.has_table() else ():
-        for item in (page := await rows.last(PAGE_ROWS, prefix, before))[:limit]:
+    while limit > 0:
+        page = await rows.last(PAGE_ROWS, prefix, before)
+        for item in page[:limit]:
             yield item
             await asyncio.sleep(0)  # other requests go on
         if len(page) < PAGE_ROWS:
             return
-        before, limit = page[-1]["name"]["S"], limit - PAGE_ROWS
+        before = page[-1]["name"]["S"]
+        limit -= PAGE_ROWS
 
 
 def _encode_to_fit(stack: Stack, revision: str) -> Item:

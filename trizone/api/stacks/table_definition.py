@@ -1,8 +1,13 @@
-"""One canonical definition for Table and GlobalTable, and AWS's rules for changing it. Pure.
+"""Converts CloudFormation's Table and GlobalTable to one canonical *definition*, and checks changes as AWS does. Pure.
 
-It has a Table's properties, with indexes, attributes and tags by name. A GlobalTable becomes the Table of the stack's
-region, with `Replicas` for the other regions and `Scaling` by "direction/index/region". Only a strongly
-consistent one has a `MODE`, and perhaps the regions of `WITNESSES`. All raise PropertyError.
+A definition has a Table's properties, but its indexes, attributes and tags are dictionaries by name. A GlobalTable
+becomes the Table of the stack's region, with these further keys:
+
+- "Replicas": the definition of each other region's table.
+- "Scaling": auto scaling settings by "direction/index/region", such as "Read//us-east-1" or "Write/by-date/".
+- `MODE`, and perhaps the regions of `WITNESSES`, only if the table is strongly consistent.
+
+All checks raise PropertyError.
 
 Sources: CloudFormation's user guide and resource schemas; texts as public reports quote them (aws-cdk#14920).
 """
@@ -26,17 +31,18 @@ INDEX_IS_FIXED: Final = {
     "You can create a new GSI with a different name.",
     VECTORS: "A vector index cannot change. Add one with another name, and remove this one in another update.",
 }
-"""By the property of each kind of index that can be added and removed in place."""
-_READS: Final = ("ReadProvisionedThroughputSettings", "ReadOnDemandThroughputSettings")
+"""The error for changing an index, for each kind of index that can be added and removed in place."""
+_INHERITED_BY_INDEXES: Final = ("ReadProvisionedThroughputSettings",)
+_RECOVERY_DAYS_DEFAULT: Final = 35
 
 
 def define_table(properties: object, stack_tags: Mapping[str, str]) -> Definition:
-    """Of an AWS::DynamoDB::Table."""
+    """Validate the properties of an AWS::DynamoDB::Table, and return its definition."""
     return _canonical(conform(TABLE_PROPERTIES, properties), stack_tags)
 
 
 def define_global_table(properties: object, stack_tags: Mapping[str, str], region: str) -> Definition:
-    """Of an AWS::DynamoDB::GlobalTable."""
+    """Validate the properties of an AWS::DynamoDB::GlobalTable, and return its definition for a stack in `region`."""
     table = conform(GLOBAL_TABLE_PROPERTIES, properties)
     replicas = by_name(table.pop("Replicas"), "Region", "Replicas")
     if region not in replicas:
@@ -46,27 +52,29 @@ def define_global_table(properties: object, stack_tags: Mapping[str, str], regio
         raise PropertyError("StreamSpecification is required for a table with more than one replica.", "Replicas")
     scaling: dict[str, Any] = {}
     views = {name: _canonical(_in_region(table, each, scaling), stack_tags) for name, each in replicas.items()}
-    return without_empty({**views.pop(region), "Replicas": views, "Scaling": scaling, **strong})
+    local = views.pop(region)
+    return without_empty({**local, "Replicas": views, "Scaling": scaling, **strong})
 
 
 def _strong_members(mode: str, witnesses: list[dict[str, str]], replicas: list[str]) -> Definition:
-    """Nothing for an eventually consistent table, or for one in a single region."""
+    """Validate and return `MODE` and `WITNESSES`. A table that is eventually consistent or in one region has none."""
     if mode not in ("EVENTUAL", "STRONG"):
         raise PropertyError(f"{MODE} must be EVENTUAL or STRONG.", MODE)
     if witnesses and mode != "STRONG":
         raise PropertyError(f"{WITNESSES} needs the {MODE} STRONG.", WITNESSES)
-    regions = [*replicas, *(each["Region"] for each in witnesses)]
+    witness_regions = [each["Region"] for each in witnesses]
+    regions = replicas + witness_regions
     if mode != "STRONG" or len(regions) == 1:
         return {}
     if len(witnesses) > 1 or len(regions) != 3 or len(set(regions)) != 3:
         raise PropertyError(
             "A strongly consistent table needs three different regions: three replicas, or two and a witness.", MODE
         )
-    return {MODE: mode, WITNESSES: regions[len(replicas) :]}
+    return {MODE: mode, WITNESSES: witness_regions}
 
 
 def by_name(entries: list[dict[str, Any]], key: str, *path: str) -> dict[str, Any]:
-    """The entries by their member `key`."""
+    """Return the entries by their member `key`. Raises PropertyError, located at `path`, for a duplicate."""
     found = {each[key]: each for each in entries}
     if len(found) < len(entries):
         raise PropertyError(f"Two entries of {path[-1]} have the same {key}.", *path)
@@ -74,25 +82,27 @@ def by_name(entries: list[dict[str, Any]], key: str, *path: str) -> dict[str, An
 
 
 def tags_by_key(tags: list[dict[str, str]]) -> dict[str, str]:
-    """A list of tags as a dictionary."""
+    """Convert a list of tags to a dictionary."""
     return {key: tag["Value"] for key, tag in by_name(tags, "Key", "Tags").items()}
 
 
 def _in_region(table: dict[str, Any], replica: dict[str, Any], scaling: dict[str, Any]) -> dict[str, Any]:
-    """The properties of a Table that equals this replica. Adds to `scaling`."""
+    """Return the properties of a Table that equals this replica, and add its auto scaling settings to `scaling`."""
     own = dict(replica)
-    region, overrides = own.pop("Region"), by_name(own.pop(INDEXES, []), "IndexName", "Replicas", INDEXES)
+    region = own.pop("Region")
+    overrides = by_name(own.pop(INDEXES, []), "IndexName", "Replicas", INDEXES)
     is_provisioned = table.get("BillingMode", "PROVISIONED") == "PROVISIONED"
     if unknown := set(overrides) - {each["IndexName"] for each in table.get(INDEXES, ())}:
         raise PropertyError(
             f"The replica in {region} names the index {min(unknown)}, which is not defined.", "Replicas"
         )
-    for member, part in (("ReplicaStreamSpecification", "StreamSpecification"), ("SSESpecification",) * 2):
+    extended_parts = {"ReplicaStreamSpecification": "StreamSpecification", "SSESpecification": "SSESpecification"}
+    for member, part in extended_parts.items():
         if member in own:
             if part not in table:
                 raise PropertyError(f"A replica's {member} needs the table's {part}.", "Replicas")
             own[part] = table[part] | own.pop(member)
-    inherited = {name: own[name] for name in _READS[:1] if name in own}
+    inherited = {name: own[name] for name in _INHERITED_BY_INDEXES if name in own}
     own[INDEXES] = [
         _with_capacity(inherited | each | overrides.get(each["IndexName"], {}), region, scaling, is_provisioned)
         for each in table.get(INDEXES, ())
@@ -101,11 +111,16 @@ def _in_region(table: dict[str, Any], replica: dict[str, Any], scaling: dict[str
 
 
 def _with_capacity(owner: dict[str, Any], region: str, scaling: dict[str, Any], is_provisioned: bool) -> dict[str, Any]:
-    """Translate the capacity settings of a table or index."""
-    units, ceilings = dict[str, int](), dict[str, int]()
+    """Translate the capacity settings of `owner`, a GlobalTable or one of its indexes, to those of a Table.
+
+    Auto scaling settings move to `scaling`. Those for reads belong to one region, and those for writes to all.
+    """
+    units: dict[str, int] = {}
+    ceilings: dict[str, int] = {}
     for way, place in (("Read", region), ("Write", "")):
         ceilings |= owner.pop(f"{way}OnDemandThroughputSettings", {})
-        settings = owner.pop(member := f"{way}ProvisionedThroughputSettings", {})
+        member = f"{way}ProvisionedThroughputSettings"
+        settings = owner.pop(member, {})
         path = "Replicas" if place else member
         if bool(settings) != is_provisioned:
             rule = (
@@ -115,22 +130,25 @@ def _with_capacity(owner: dict[str, Any], region: str, scaling: dict[str, Any], 
         if scaled := settings.get(f"{way}CapacityAutoScalingSettings"):
             scaling[f"{way}/{owner.get('IndexName', '')}/{place}"] = scaled
             units[f"{way}CapacityUnits"] = scaled.get("SeedCapacity", scaled["MinCapacity"])
-        elif settings:
+        elif settings:  # only reads can have fixed units
             units[f"{way}CapacityUnits"] = settings["ReadCapacityUnits"]
     return without_empty(owner | {"ProvisionedThroughput": units, "OnDemandThroughput": ceilings})
 
 
 def _canonical(table: dict[str, Any], stack_tags: Mapping[str, str]) -> Definition:
+    """Return the definition for a Table's properties, with the stack's tags added."""
     table = {"BillingMode": "PROVISIONED", **table}
     attributes = by_name(table["AttributeDefinitions"], "AttributeName", "AttributeDefinitions")
     table["AttributeDefinitions"] = {name: each["AttributeType"] for name, each in attributes.items()}
     table["Tags"] = {**stack_tags, **tags_by_key(table.get("Tags", []))}
     for kind in (INDEXES, VECTORS, "LocalSecondaryIndexes"):
         table[kind] = by_name(table.get(kind, []), "IndexName", kind)
-    for owner in (table, *table[INDEXES].values()) if table["BillingMode"] == "PAY_PER_REQUEST" else ():
-        if not any(owner.get("ProvisionedThroughput", {}).values()):  # templates for both modes give zeros
-            owner.pop("ProvisionedThroughput", None)
-    if (ttl := table.get("TimeToLiveSpecification")) and ttl["Enabled"] and not ttl.get("AttributeName"):
+    if table["BillingMode"] == "PAY_PER_REQUEST":
+        for owner in (table, *table[INDEXES].values()):
+            if not any(owner.get("ProvisionedThroughput", {}).values()):  # templates for both modes give zeros
+                owner.pop("ProvisionedThroughput", None)
+    ttl = table.get("TimeToLiveSpecification")
+    if ttl and ttl["Enabled"] and not ttl.get("AttributeName"):
         raise PropertyError("AttributeName is required when time to live is enabled.", "TimeToLiveSpecification")
     return without_empty(table)
 
@@ -141,9 +159,11 @@ def without_empty(members: dict[str, Any]) -> dict[str, Any]:
 
 
 def needs_replacement(kind: str, old: Definition, new: Definition) -> bool:
-    """Whether the change needs a new table."""
+    """Return whether the change needs a new table. Raises PropertyError if that would have the old one's name."""
     types = old["AttributeDefinitions"]
-    fixed = ("TableName", "KeySchema", *(("LocalSecondaryIndexes",) if kind == GLOBAL_TABLE else ()))
+    fixed = ["TableName", "KeySchema"]
+    if kind == GLOBAL_TABLE:
+        fixed.append("LocalSecondaryIndexes")
     is_needed = any(old.get(name) != new.get(name) for name in fixed) or any(
         types.get(name, wanted) != wanted for name, wanted in new["AttributeDefinitions"].items()
     )
@@ -157,7 +177,7 @@ def needs_replacement(kind: str, old: Definition, new: Definition) -> bool:
 
 
 def check_update(old: Definition, new: Definition) -> None:
-    """The rules for a change in place."""
+    """Check that AWS allows this change of a table without replacing it."""
     if old.get("LocalSecondaryIndexes") != new.get("LocalSecondaryIndexes"):
         raise PropertyError("Local secondary indexes cannot change after a table's creation.", "LocalSecondaryIndexes")
     _check_indexes(old, new)
@@ -175,7 +195,7 @@ def check_update(old: Definition, new: Definition) -> None:
 
 
 def _check_indexes(old: Definition, new: Definition) -> None:
-    """A table builds or deletes one index at a time, of either kind."""
+    """Check that no index changes its layout, and that at most one global or vector index is added or removed."""
     changes = 0
     for kind, refusal in INDEX_IS_FIXED.items():
         before, after = old.get(kind, {}), new.get(kind, {})
@@ -190,9 +210,12 @@ def _check_indexes(old: Definition, new: Definition) -> None:
 
 
 def _check_strong_update(old: Definition, new: Definition) -> None:
-    """All other regions come or go at once. No such change replaces the table."""
-    before, after = ((set(each.get("Replicas", ())), each.get(MODE), each.get(WITNESSES)) for each in (old, new))
-    if "Replicas" in old and "Replicas" in new and before != after:
+    """Check that a strongly consistent table gains or loses all other regions at once. That never replaces it."""
+
+    def membership(definition: Definition) -> object:
+        return set(definition.get("Replicas", ())), definition.get(MODE), definition.get(WITNESSES)
+
+    if "Replicas" in old and "Replicas" in new and membership(old) != membership(new):
         raise PropertyError(
             "The consistency mode, replicas and witness of a strongly consistent table are fixed. Remove all other "
             "regions in one update, and add the new ones in a later update.",
@@ -201,24 +224,26 @@ def _check_strong_update(old: Definition, new: Definition) -> None:
 
 
 def stream_view(definition: Definition) -> str:
-    """Empty without a stream."""
+    """Return the StreamViewType, or "" without a stream."""
     return str(definition.get("StreamSpecification", {}).get("StreamViewType", ""))
 
 
 def recovery_days(definition: Definition) -> int:
     """Return the period of point-in-time recovery, or 0 if it is off."""
     given = definition.get("PointInTimeRecoverySpecification", {})
-    return int(given.get("RecoveryPeriodInDays", 35)) if given.get("PointInTimeRecoveryEnabled") else 0
+    if not given.get("PointInTimeRecoveryEnabled"):
+        return 0
+    return int(given.get("RecoveryPeriodInDays", _RECOVERY_DAYS_DEFAULT))
 
 
 def ttl_attribute(definition: Definition) -> str:
-    """Empty unless time to live is enabled."""
+    """Return the name of the time-to-live attribute, or "" unless time to live is enabled."""
     wanted = definition.get("TimeToLiveSpecification", {})
     return str(wanted["AttributeName"]) if wanted.get("Enabled") else ""
 
 
 def _layout(index: dict[str, Any]) -> object:
-    """The order of projected attributes and of a search schema does not count."""
+    """Return what no update can change in an index, ignoring the order of its projection and its search schema."""
     projection = index["Projection"]
     return (
         [index.get(member) for member in ("KeySchema", "VectorAttribute", "Dimensions", "DistanceFunction")],

@@ -1,4 +1,9 @@
-"""The providers of Table, GlobalTable and CDK's Custom::DynamoDBReplica. Pure."""
+"""Implements the CloudFormation resources Table, GlobalTable and CDK's Custom::DynamoDBReplica. Pure.
+
+`provider.Provider` documents the methods, and `table_requests` has the steps that change a table. A resource's
+*definition* holds its properties, its `earlier` definitions are those that it is being updated from, and its `fixed_id`
+is the TableId. A `Site` is the cluster at one moment.
+"""
 
 # ruff: noqa: ARG002 - the providers share one interface
 from __future__ import annotations
@@ -26,6 +31,10 @@ from trizone.formats.templates.kinds import TABLE
 FUTURE_LABEL: Final = "1970-01-01T00:00:00.000"
 """Stands for the label of a stream that a plan has yet to enable."""
 _NOT_PER_REPLICA: Final = ("OnDemandThroughput",)
+"""The properties that a template may set for each replica, but that all of Trizone's replicas share."""
+_NAME_SUFFIX_LENGTH: Final = 12
+_NAME_STEM_LENGTH_MAX: Final = 242
+"""With a hyphen and the suffix, a generated name then has at most the 255 characters that DynamoDB allows."""
 ADOPT: Final = (
     "To adopt it with its items, deploy with --adopt-tables, or with ImportExistingResources in a change set."
 )
@@ -35,7 +44,10 @@ PROTECTED: Final = (
 
 
 class TableProvider(Provider):
-    """A table belongs to the stack only under the TableId that was recorded before its creation."""
+    """The provider of Table or GlobalTable.
+
+    A table belongs to the stack only under the TableId that was recorded before its creation.
+    """
 
     def __init__(self, kind: str) -> None:
         self._kind = kind
@@ -46,7 +58,7 @@ class TableProvider(Provider):
         return definitions.define_global_table(properties, site.tags, site.region)
 
     def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
-        generated = generated_prefix(site.stack_name, logical_id) + new_id[-12:].upper()
+        generated = generated_prefix(site.stack_name, logical_id) + new_id[-_NAME_SUFFIX_LENGTH:].upper()
         return definition.get("TableName", generated), new_id
 
     def exists(self, resource: StackResource, site: Site) -> bool:
@@ -63,26 +75,34 @@ class TableProvider(Provider):
         return False
 
     def check(self, resource: StackResource, site: Site) -> list[str]:
-        wanted, name = resource.definition, resource.physical_id
+        wanted = resource.definition
+        name = resource.physical_id
         for region in wanted.get("Replicas", ()):
             site.check_region(region, "Replicas")
         for region in wanted.get(definitions.WITNESSES, ()):
             site.check_region(region, definitions.WITNESSES)
         if name.startswith("arn:"):
             raise PropertyError("TableName must be a name, not an ARN.", "TableName")
-        new = site.dry_run("CreateTable", requests.create_request(name, wanted), own := own_table(resource, site))
+        request = requests.create_request(name, wanted)
+        own = own_table(resource, site)
+        new = site.dry_run("CreateTable", request, own)
         table = own or new
-        if table is new and (other := site.topology.table_named(name)) is not None and other.status != "DELETING":
-            raise _taken(name)
+        if table is new:
+            other = site.topology.table_named(name)
+            if other is not None and other.status != "DELETING":
+                raise _taken(name)
         assert table is not None
-        table, warnings = _simulated(resource, table, Stage.SETTINGS, site), list(_warnings(resource, site))
-        if resource.earlier and (before := self.observe(resource, site)) is not None:
+        table = _simulated(resource, table, Stage.SETTINGS, site)
+        warnings = list(_warnings(resource, site))
+        before = self.observe(resource, site) if resource.earlier else None
+        if before is not None:
             try:
                 _simulated(replace(resource, definition=before, earlier=[wanted]), table, Stage.SETTINGS, site)
             except (ApiError, PropertyError) as error:  # such as the limit on decreases of throughput
                 warnings.append(f"A rollback of this change would fail: {error.message}")
         for stage in Stage:
-            table = _simulated(resource, table, stage, site) if stage else table
+            if stage is not Stage.SETTINGS:
+                table = _simulated(resource, table, stage, site)
         return warnings
 
     def irreversible(self, resource: StackResource, stage: Stage, site: Site) -> Iterable[str]:
@@ -93,25 +113,32 @@ class TableProvider(Provider):
         if (table := own_table(resource, site)) is None:
             return None
         known = [*resource.earlier, resource.definition]
-        return live_definition(table, known, differing(known if resource.is_created else [{}, *known]))
+        compared: list[Definition] = known if resource.is_created else [{}, *known]  # all of a new table changes
+        return live_definition(table, known, differing(compared))
 
     def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:
-        arn, view = site.arn(resource.physical_id), definitions.stream_view(resource.definition)
+        arn = site.arn(resource.physical_id)
+        view = definitions.stream_view(resource.definition)
         if name == "StreamArn" and view:
-            stream = table.stream if (table := own_table(resource, site)) else None
+            table = own_table(resource, site)
+            stream = table.stream if table else None
             is_kept = stream is not None and (stream.view == view or not resource.touches(definitions.stream_view))
             return f"{arn}/stream/{stream.label if stream and is_kept else FUTURE_LABEL}"
         return {"Ref": resource.physical_id, "Arn": arn, "TableId": resource.fixed_id}.get(name)
 
     def steps(self, resource: StackResource, stage: Stage) -> Iterable[Step]:
-        first = () if stage or resource.is_created else (partial(_create, resource),)
-        return (*first, *(partial(_on_live, each, resource) for each in TABLE_STEPS[stage]))
+        changes = tuple(partial(_on_live, each, resource) for each in TABLE_STEPS[stage])
+        if stage is Stage.SETTINGS and not resource.is_created:
+            return (partial(_create, resource), *changes)
+        return changes
 
     def deletion(self, resource: StackResource) -> Iterable[Step]:
+        """Return the steps that remove auto scaling and replicas, as an update would, and then the table."""
         earlier = [*resource.earlier, resource.definition]
         alone = replace(resource, definition=bare(resource.definition), earlier=earlier, is_created=True)
         parts = (requests.auto_scaling, requests.old_replicas, requests.dissolving, requests.settled_replicas)
-        return (*(partial(_on_live, each, alone, may_be_gone=True) for each in parts), *super().deletion(resource))
+        preparation = [partial(_on_live, each, alone, may_be_gone=True) for each in parts]
+        return (*preparation, *super().deletion(resource))
 
     def delete(self, resource: StackResource, site: Site) -> Requests:
         if own_table(resource, site) is not None:
@@ -120,7 +147,9 @@ class TableProvider(Provider):
 
 def _simulated(resource: StackResource, table: Table, stage: Stage, site: Site) -> Table:
     """Return the table as it would be after a stage. Raises what its requests would."""
-    for step in (each for each in TABLE_STEPS[stage] if each is not requests.settled_replicas):
+    for step in TABLE_STEPS[stage]:
+        if step is requests.settled_replicas:  # it only waits for other regions
+            continue
         table = table.with_derived(replace(each, status="ACTIVE") for each in table.derived_indexes)
         for operation, request in step(_state(resource, table, site)):
             table = site.dry_run(operation, request, table) or table
@@ -129,7 +158,7 @@ def _simulated(resource: StackResource, table: Table, stage: Stage, site: Site) 
 
 def generated_prefix(stack_name: str, logical_id: str) -> str:
     """Return the start of a table's generated name, which 12 hexadecimal digits follow."""
-    return f"{stack_name}-{logical_id}"[:242] + "-"
+    return f"{stack_name}-{logical_id}"[:_NAME_STEM_LENGTH_MAX] + "-"
 
 
 def awaits_stream(resource: StackResource, site: Site) -> bool:
@@ -140,7 +169,8 @@ def awaits_stream(resource: StackResource, site: Site) -> bool:
 
 def succeeding_destination(resource: StackResource, site: Site) -> str:
     """Return the ARN of the Kinesis stream that is to replace a table's active destination, or ""."""
-    if (table := own_table(resource, site)) is None or table.destination is None:
+    table = own_table(resource, site)
+    if table is None or table.destination is None:
         return ""
     pending = dict(requests.kinesis(_state(resource, table, site)))
     return str(pending.get("EnableKinesisStreamingDestination", {}).get("StreamArn", ""))
@@ -153,18 +183,24 @@ def own_table(resource: StackResource, site: Site) -> Table | None:
 
 
 def check_new_replicas(old: StackResource, new: Definition, site: Site) -> None:
-    """Raises PropertyError for a replica that somebody else has made, since a rollback would delete it."""
+    """Refuse to add a replica that somebody else has made, since a rollback would delete it. Raises PropertyError."""
     known = {region for each in (old.definition, *old.earlier) for region in each.get("Replicas", ())}
     for region in new.get("Replicas", ()):
-        if region not in known and (table := own_table(old, site)) is not None and is_replica(table, region):
+        if region in known:
+            continue
+        table = own_table(old, site)
+        if table is not None and is_replica(table, region):
             raise _foreign_replica(table.name, region, "Replicas")
 
 
 def check_new_indexes(old: StackResource, new: Definition, site: Site) -> None:
-    """As `check_new_replicas`, for global and vector indexes."""
+    """Refuse to add an index that somebody else has made, since a rollback would delete it. Raises PropertyError."""
     known = {name for each in (old.definition, *old.earlier) for name in _index_properties(each)}
     added = {name: kind for name, kind in _index_properties(new).items() if name not in known}
-    for index in table.derived_indexes if (table := own_table(old, site)) else ():
+    table = own_table(old, site)
+    if table is None:
+        return
+    for index in table.derived_indexes:
         if index.name in added and index.status != "DELETING":
             raise PropertyError(
                 f"The table {old.physical_id} has an index {index.name} that this stack did not create. "
@@ -174,22 +210,25 @@ def check_new_indexes(old: StackResource, new: Definition, site: Site) -> None:
 
 
 def _index_properties(definition: Definition) -> dict[str, str]:
+    """Return the property that lists each global or vector index, by the index's name."""
     return {name: kind for kind in (definitions.INDEXES, definitions.VECTORS) for name in definition.get(kind, ())}
 
 
 def bare(definition: Definition) -> Definition:
-    """What is left of a table just before its deletion."""
+    """Return the definition without other regions and auto scaling, as a table is just before its deletion."""
     gone = ("Replicas", "Scaling", definitions.MODE, definitions.WITNESSES)
     return {name: value for name, value in definition.items() if name not in gone}
 
 
 def unprotect(resource: StackResource, site: Site) -> Requests:
-    """The step that lets a rollback delete a table which its own operation has made."""
-    if (table := own_table(resource, site)) is not None and table.deletion_protection:
+    """Yield the request that ends deletion protection, so that a rollback can delete its operation's new table."""
+    table = own_table(resource, site)
+    if table is not None and table.deletion_protection:
         yield "UpdateTable", {"TableName": table.name, "DeletionProtectionEnabled": False}
 
 
 def _warnings(resource: StackResource, site: Site) -> Iterator[str]:
+    """Yield a sentence for each part of the definition that may fail, or will not take effect as written."""
     wanted = resource.definition
     table = own_table(resource, site)
     if "KinesisStreamSpecification" in wanted and not site.has_kinesis:
@@ -213,12 +252,14 @@ def _warnings(resource: StackResource, site: Site) -> Iterator[str]:
         yield from (f"The replica in {region} gets the {each} of {site.region}." for each in ignored)
         if "KinesisStreamSpecification" in replica:
             yield f"The Kinesis destination in {region} is left out; enable it at that region's endpoint."
-    for region, replica in (resource.earlier[-1].get("Replicas", {}) if resource.earlier else {}).items():
+    earlier_replicas = resource.earlier[-1].get("Replicas", {}) if resource.earlier else {}
+    for region, replica in earlier_replicas.items():
         if region not in wanted.get("Replicas", ()) and replica.get("DeletionProtectionEnabled"):
             yield f"The replica in {region} cannot be removed while it is protected against deletion."
 
 
 def _create(resource: StackResource, site: Site) -> Requests:
+    """Yield the CreateTable request, unless an earlier attempt has already created the table."""
     name = resource.physical_id
     if (table := site.topology.table_named(name)) is None:
         yield "CreateTable", requests.create_request(name, resource.definition)
@@ -231,6 +272,7 @@ def _create(resource: StackResource, site: Site) -> Requests:
 def _on_live(
     step: Callable[[TableState], Requests], resource: StackResource, site: Site, *, may_be_gone: bool = False
 ) -> Requests:
+    """Run a step on the table as it is now. While that is being created, raise an error that causes a retry."""
     if (table := own_table(resource, site)) is None:
         if may_be_gone:
             return
@@ -256,15 +298,17 @@ def _foreign_replica(name: str, region: str, member: str) -> PropertyError:
 
 
 class ReplicaProvider(Provider):
-    """Its fixed id is the TableId of the table that it replicates."""
+    """The provider of Custom::DynamoDBReplica. A replica's fixed id is the TableId of the table that it replicates."""
 
     def define(self, properties: object, site: Site) -> Definition:
         definition: Definition = conform(REPLICA_PROPERTIES, properties)
         return definition
 
     def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
-        name, region = definition["TableName"], definition["Region"]
-        if (table := site.topology.table_named(name)) is not None and is_replica(table, region):
+        name = definition["TableName"]
+        region = definition["Region"]
+        table = site.topology.table_named(name)
+        if table is not None and is_replica(table, region):
             raise _foreign_replica(name, region, "Region")
         return f"{name}-{region}", site.table_id(name)
 
@@ -280,7 +324,9 @@ class ReplicaProvider(Provider):
         return super().check(resource, site)
 
     def steps(self, resource: StackResource, stage: Stage) -> Iterable[Step]:
-        return () if stage else (partial(self.apply, resource), partial(_wait, resource, is_wanted=True))
+        if stage is not Stage.SETTINGS:
+            return ()
+        return (partial(self.apply, resource), partial(_wait, resource, is_wanted=True))
 
     def apply(self, resource: StackResource, site: Site) -> Requests:
         if not self.exists(resource, site):
@@ -302,8 +348,9 @@ def _replica_update(resource: StackResource, action: str) -> requests.ApiCall:
 
 
 def _wait(resource: StackResource, site: Site, *, is_wanted: bool) -> Requests:
+    """Wait until the replica is created, or deleted if not `is_wanted`, by raising an error that causes a retry."""
     wanted = resource.definition
     table = site.table(wanted["TableName"], resource.fixed_id)
     if table is not None and not (is_wanted and wanted.get("SkipReplicationCompletedWait")):
         requests.check_replica(table, wanted["Region"], is_wanted=is_wanted)
-    yield from ()
+    yield from ()  # a step is a generator, even if it sends nothing

@@ -1,4 +1,9 @@
-"""The requests that bring a table to its definition. Pure.
+"""Computes the API requests that bring a table to its *definition*: the properties that its stack wants. Pure.
+
+A *step* is a function that takes a `TableState` and yields the requests for one aspect, such as billing. Steps send
+nothing themselves; `stages.py` orders them, and a CloudFormation deployment sends their requests. The *earlier*
+definitions are those that the table is being updated from. An *owner* of settings is the table or one of its indexes.
+Only a strongly consistent global table has a `journal`.
 
 Each step compares the definition with the table as it is now, so it can be repeated after an unknown outcome.
 """
@@ -36,11 +41,15 @@ ApiCall: TypeAlias = tuple[str, dict[str, Any]]
 """An operation's name and its request."""
 Requests: TypeAlias = Iterator[ApiCall]
 
-_UNITS, _CEILINGS, _WARM = "ProvisionedThroughput", "OnDemandThroughput", "WarmThroughput"
+_UNITS: Final = "ProvisionedThroughput"
+_CEILINGS: Final = "OnDemandThroughput"
+_WARM: Final = "WarmThroughput"
 _PRECISION: Final = "ApproximateCreationDateTimePrecision"
 _UPDATES: Final = {INDEXES: "GlobalSecondaryIndexUpdates", VECTORS: "VectorIndexUpdates"}
 _LAYOUT: Final = ("KeySchema", "Projection", "VectorAttribute", "Dimensions", "DistanceFunction", "SearchSchema")
 _TRACKING: Final = "TargetTrackingScalingPolicyConfiguration"
+_NO_MAXIMUM: Final = -1
+_POLICY_NAME_LENGTH_MAX: Final = 256
 
 
 class TableState(NamedTuple):
@@ -53,30 +62,31 @@ class TableState(NamedTuple):
 
     @property
     def wanted(self) -> Definition:
-        """The definition."""
+        """The definition that is being deployed."""
         return self.resource.definition
 
     def touches(self, *members: str, index: str = "") -> bool:
-        """Whether one of these properties of the table or an index must be applied."""
+        """Return whether the table is new, or the template changes one of these properties of it or of `index`."""
         return self.resource.touches(lambda each: [_owner(each, index).get(member) for member in members])
 
     def dropped(self, part: Callable[[Definition], Mapping[str, Any]]) -> list[str]:
-        """The names that only earlier definitions have."""
+        """Return the keys that only earlier definitions have in the dictionary that `part` selects."""
         return sorted({name for each in self.resource.earlier for name in part(each)} - set(part(self.wanted)))
 
     def request(self, operation: str = "UpdateTable", **members: object) -> ApiCall:
-        """A request for this table."""
+        """Return a request for this table."""
         return operation, {"TableName": self.live.name, **members}
 
     def owners(self) -> Iterator[tuple[str, Table | Index]]:
-        """The table, named "", and its global indexes that the definition has."""
+        """Yield, each with its name, the table (named "") and its existing global indexes that the definition has."""
         yield "", self.live
         yield from ((each.name, each) for each in self.live.global_indexes if each.name in self.wanted.get(INDEXES, ()))
 
 
 def create_request(name: str, wanted: Definition) -> dict[str, Any]:
-    """CreateTable's request."""
+    """Return the CreateTable request for a definition."""
     same = ("KeySchema", "BillingMode", _UNITS, _CEILINGS, _WARM, "TableClass", "DeletionProtectionEnabled")
+    view = stream_view(wanted)
     request = {
         "TableName": name,
         **{member: wanted[member] for member in same if member in wanted},
@@ -84,7 +94,7 @@ def create_request(name: str, wanted: Definition) -> dict[str, Any]:
         "LocalSecondaryIndexes": list(wanted.get("LocalSecondaryIndexes", {}).values()),
         INDEXES: [_new_index(each) for each in wanted.get(INDEXES, {}).values()],
         VECTORS: list(wanted.get(VECTORS, {}).values()),
-        "StreamSpecification": stream_view(wanted) and {"StreamEnabled": True, "StreamViewType": stream_view(wanted)},
+        "StreamSpecification": {"StreamEnabled": True, "StreamViewType": view} if view else None,
         "SSESpecification": _encryption(wanted),
         "Tags": _listed(wanted.get("Tags", {})),
         "ResourcePolicy": _policy(wanted),
@@ -93,6 +103,7 @@ def create_request(name: str, wanted: Definition) -> dict[str, Any]:
 
 
 def _owner(definition: Definition, index: str) -> dict[str, Any]:
+    """Return the properties of an index, which are empty if it is not defined, or those of the table for ""."""
     if not index:
         return definition
     found: dict[str, Any] = definition.get(INDEXES, {}).get(index) or definition.get(VECTORS, {}).get(index, {})
@@ -100,12 +111,15 @@ def _owner(definition: Definition, index: str) -> dict[str, Any]:
 
 
 def _new_index(index: dict[str, Any]) -> dict[str, Any]:
+    """Return the properties that a request to create the index accepts."""
     return {member: value for member, value in index.items() if member != "ContributorInsightsSpecification"}
 
 
 def _encryption(wanted: Definition) -> dict[str, Any]:
+    """Return the definition's SSESpecification in the API's form, or {} for the default encryption."""
     given = dict(wanted.get("SSESpecification", {}))
-    return {"Enabled": True, "SSEType": "KMS", **given} if given.pop("SSEEnabled", False) else {}
+    is_enabled = given.pop("SSEEnabled", False)
+    return {"Enabled": True, "SSEType": "KMS", **given} if is_enabled else {}
 
 
 def _listed(tags: Mapping[str, str]) -> list[dict[str, str]]:
@@ -113,6 +127,7 @@ def _listed(tags: Mapping[str, str]) -> list[dict[str, str]]:
 
 
 def _policy(owner: Definition) -> str:
+    """Return the resource policy as JSON text, or ""."""
     document = owner.get("ResourcePolicy", {}).get("PolicyDocument", "")
     return document if isinstance(document, str) else orjson.dumps(document).decode()
 
@@ -121,11 +136,23 @@ def _policy(owner: Definition) -> str:
 
 
 def billing(state: TableState) -> Requests:
-    """The billing mode and provisioned units. Units under auto scaling are only seeded."""
+    """Set the billing mode and the provisioned units."""
     mode = state.wanted["BillingMode"]
     switches = mode != state.live.billing and state.touches("BillingMode")
     members: dict[str, Any] = {"BillingMode": mode} if switches else {}
-    for name, owner in state.owners() if mode == "PROVISIONED" else ():
+    if mode == "PROVISIONED":
+        members |= _provisioned_units(state, switches=switches)
+    if members:
+        yield state.request(**members)
+
+
+def _provisioned_units(state: TableState, *, switches: bool) -> dict[str, Any]:
+    """Return the members of UpdateTable that set the units of the table and its indexes.
+
+    Units under auto scaling are set only when the table `switches` to provisioned billing.
+    """
+    members: dict[str, Any] = {}
+    for name, owner in state.owners():
         units = dict(_owner(state.wanted, name)[_UNITS])
         current = {"ReadCapacityUnits": owner.throughput.read, "WriteCapacityUnits": owner.throughput.write}
         for way, region in (("Read", state.region), ("Write", "")):
@@ -133,14 +160,15 @@ def billing(state: TableState) -> Requests:
                 units[f"{way}CapacityUnits"] = current[f"{way}CapacityUnits"]
         if switches or (units != current and state.touches(_UNITS, index=name)):
             _add(members, name, {_UNITS: units})
-    for index in state.live.global_indexes if switches and mode == "PROVISIONED" else ():
-        if index.name not in state.wanted.get(INDEXES, ()):  # it needs units until it is deleted
-            _add(members, index.name, {_UNITS: state.wanted[_UNITS]})
-    if members:
-        yield state.request(**members)
+    if switches:
+        for index in state.live.global_indexes:
+            if index.name not in state.wanted.get(INDEXES, ()):  # it needs units until it is deleted
+                _add(members, index.name, {_UNITS: state.wanted[_UNITS]})
+    return members
 
 
 def _add(members: dict[str, Any], index: str, change: dict[str, Any]) -> dict[str, Any]:
+    """Add a change of an index, or of the table for "", to the members of an UpdateTable request, and return them."""
     if index:
         members.setdefault("GlobalSecondaryIndexUpdates", []).append({"Update": {"IndexName": index, **change}})
     else:
@@ -149,16 +177,18 @@ def _add(members: dict[str, Any], index: str, change: dict[str, Any]) -> dict[st
 
 
 def ceilings(state: TableState) -> Requests:
-    """The maximum throughput on demand."""
-    for name, owner in state.owners() if state.live.billing == "PAY_PER_REQUEST" else ():
+    """Set the maximum throughput of an on-demand table and its indexes."""
+    if state.live.billing != "PAY_PER_REQUEST":
+        return
+    for name, owner in state.owners():
         current = {"MaxReadRequestUnits": owner.on_demand_read, "MaxWriteRequestUnits": owner.on_demand_write}
-        wanted = dict.fromkeys(current, -1) | _owner(state.wanted, name).get(_CEILINGS, {})
+        wanted = dict.fromkeys(current, _NO_MAXIMUM) | _owner(state.wanted, name).get(_CEILINGS, {})
         if wanted != current and state.touches(_CEILINGS, index=name):
             yield state.request(**_add({}, name, {_CEILINGS: wanted}))
 
 
 def warmth(state: TableState) -> Requests:
-    """Warm throughput, which never falls."""
+    """Increase the warm throughput where the definition asks for more. It never falls."""
     for name, owner in state.owners():
         units = warm_units(state.live, owner) if isinstance(owner, Index) else warm_units(owner)
         current = dict(zip(("ReadUnitsPerSecond", "WriteUnitsPerSecond"), units, strict=True))
@@ -168,7 +198,7 @@ def warmth(state: TableState) -> Requests:
 
 
 def new_indexes(state: TableState) -> Requests:
-    """Nothing waits for the backfill."""
+    """Create the missing global and vector indexes, without waiting for their backfill."""
     existing = {index.name: index for index in state.live.derived_indexes}
     for kind, member in _UPDATES.items():
         for name, index in state.wanted.get(kind, {}).items():
@@ -187,7 +217,7 @@ def new_indexes(state: TableState) -> Requests:
 
 def index_layout(index: Index) -> object:
     """Return what no update can change in an index. The order of a search schema does not count."""
-    space = index.vector and replace(index.vector, schema=tuple(sorted(index.vector.schema)))
+    space = replace(index.vector, schema=tuple(sorted(index.vector.schema))) if index.vector else None
     return replace(index, vector=space).layout
 
 
@@ -235,22 +265,23 @@ def first_stream(state: TableState) -> Requests:
 
 
 def encryption(state: TableState) -> Requests:
-    """A new table has it already."""
-    wanted, key = _encryption(state.wanted), state.live.sse_key
+    """Change the encryption of an existing table. A new table gets it from CreateTable."""
+    wanted = _encryption(state.wanted)
+    key = state.live.sse_key
     is_in_effect = key == wanted.get("KMSMasterKeyId") or not (key or wanted)
     if not is_in_effect and any(_encryption(each) != wanted for each in state.resource.earlier):
         yield state.request(SSESpecification=wanted or {"Enabled": False})
 
 
 def protection(state: TableState) -> Requests:
-    """Deletion protection."""
+    """Enable or disable deletion protection."""
     wanted = state.wanted.get("DeletionProtectionEnabled", False)
     if wanted != state.live.deletion_protection and state.touches("DeletionProtectionEnabled"):
         yield state.request(DeletionProtectionEnabled=wanted)
 
 
 def table_class(state: TableState) -> Requests:
-    """It may change twice in 30 days."""
+    """Set the table class, which may change only twice in 30 days."""
     wanted = state.wanted.get("TableClass", "STANDARD")
     if wanted != (state.live.table_class or "STANDARD") and state.touches("TableClass"):
         yield state.request(TableClass=wanted)
@@ -258,7 +289,8 @@ def table_class(state: TableState) -> Requests:
 
 def recovery(state: TableState) -> Requests:
     """Set the period of point-in-time recovery, or disable it."""
-    days, member = recovery_days(state.wanted), "PointInTimeRecoverySpecification"
+    days = recovery_days(state.wanted)
+    member = "PointInTimeRecoverySpecification"
     if days != state.live.recovery_days and state.touches(member):
         wanted = {"PointInTimeRecoveryEnabled": bool(days), "RecoveryPeriodInDays": days or None}
         yield state.request("UpdateContinuousBackups", **{member: wanted})
@@ -271,30 +303,36 @@ def longer_recovery(state: TableState) -> Requests:
 
 
 def time_to_live(state: TableState) -> Requests:
-    """It deletes items, and cannot be changed back at once."""
-    wanted, current = ttl_attribute(state.wanted), state.live.ttl_attribute
+    """Enable or disable time to live. It deletes items, and cannot be changed back at once."""
+    wanted = ttl_attribute(state.wanted)
+    current = state.live.ttl_attribute
     if wanted != current and state.resource.touches(ttl_attribute):
         change = {"Enabled": bool(wanted), "AttributeName": wanted or current}
         yield state.request("UpdateTimeToLive", TimeToLiveSpecification=change)
 
 
 def insights(state: TableState) -> Requests:
-    """Contributor Insights of the table and its indexes."""
+    """Enable or disable Contributor Insights for the table and its indexes."""
+    member = "ContributorInsightsSpecification"
     for name, owner in state.owners():
-        given = _owner(state.wanted, name).get(member := "ContributorInsightsSpecification", {})
+        given = _owner(state.wanted, name).get(member, {})
         mode = given.get("Mode", "ACCESSED_AND_THROTTLED_KEYS") if given.get("Enabled") else None
         current = state.live.insights.get(owner.table if isinstance(owner, Index) else owner.id)
-        if mode != (current.mode if current and current.enabled else None) and state.touches(member, index=name):
+        current_mode = current.mode if current and current.enabled else None
+        if mode != current_mode and state.touches(member, index=name):
             change = {"ContributorInsightsAction": "ENABLE" if mode else "DISABLE", "ContributorInsightsMode": mode}
             yield state.request("UpdateContributorInsights", IndexName=name or None, **change)
 
 
 def kinesis(state: TableState) -> Requests:
-    """The Kinesis destination."""
-    if not state.touches(member := "KinesisStreamSpecification"):
+    """Enable, disable, replace or update the Kinesis destination."""
+    member = "KinesisStreamSpecification"
+    if not state.touches(member):
         return
-    wanted, active = state.wanted.get(member, {}), state.live.destination
-    arn, precision = wanted.get("StreamArn"), wanted.get(_PRECISION, "MILLISECOND")
+    wanted = state.wanted.get(member, {})
+    active = state.live.destination
+    arn = wanted.get("StreamArn")
+    precision = wanted.get(_PRECISION, "MILLISECOND")
     if active is not None and active.stream_arn != arn:
         yield state.request("DisableKinesisStreamingDestination", StreamArn=active.stream_arn)
     if arn and (active is None or active.stream_arn != arn):
@@ -306,41 +344,49 @@ def kinesis(state: TableState) -> Requests:
 
 
 def attachments(state: TableState) -> Requests:
-    """Set the table's tags and resource policy. Others' tags stay."""
+    """Set the table's tags and resource policy. Tags that were set outside the stack stay."""
     yield from _attach(state, state.arn, Attachments(state.live.tags, state.live.resource_policy), lambda each: each)
 
 
 def stream_attachments(state: TableState) -> Requests:
     """Set the stream's tags and resource policy. A stream that is about to end keeps its own."""
-    if (live := state.live).stream is not None and not changes_stream(state):
+    live = state.live
+    if live.stream is not None and not changes_stream(state):
         current = live.stream_attachments.get(live.stream.label, Attachments())
         yield from _attach(state, f"{state.arn}/stream/{live.stream.label}", current, _of_stream)
 
 
 def new_stream_attachments(state: TableState) -> Requests:
-    """Do the same for a stream that may be new. A policy that it has is not sent again."""
+    """Set the tags and resource policy of a stream that may be new. A policy that it has is not sent again."""
     if (enabled := state.live.stream) is not None:
         has_policy = state.live.stream_attachments.get(enabled.label, Attachments()).resource_policy
-        yield from (each for each in stream_attachments(state) if not (has_policy and each[0] == "PutResourcePolicy"))
+        for operation, request in stream_attachments(state):
+            if not (has_policy and operation == "PutResourcePolicy"):
+                yield operation, request
 
 
 def _of_stream(definition: Definition) -> Definition:
+    """Return the definition's StreamSpecification, with its tags by key like a table's."""
     given = definition.get("StreamSpecification", {})
     return {**given, "Tags": tags_by_key(given.get("Tags", []))}
 
 
 def _attach(state: TableState, arn: str, current: Attachments, part: Callable[[Definition], Definition]) -> Requests:
+    """Set the tags and resource policy of a table or stream, whose properties `part` selects from a definition."""
+
     def tags(definition: Definition) -> dict[str, str]:
         return dict(part(definition).get("Tags", {}))
 
     def touches(member: str) -> bool:
+        # Another view type means a new stream, which needs its tags and policy again.
         return state.resource.touches(lambda each: (part(each).get(member), part(each).get("StreamViewType")))
 
     if removed := [key for key in state.dropped(tags) if key in current.tags]:
         yield "UntagResource", {"ResourceArn": arn, "TagKeys": removed}
     if touches("Tags") and not tags(state.wanted).items() <= current.tags.items():
         yield "TagResource", {"ResourceArn": arn, "Tags": _listed(tags(state.wanted))}
-    if (policy := _policy(part(state.wanted))) and touches("ResourcePolicy"):
+    policy = _policy(part(state.wanted))
+    if policy and touches("ResourcePolicy"):
         if current.resource_policy != policy:
             yield "PutResourcePolicy", {"ResourceArn": arn, "Policy": policy}
     elif not policy and current.resource_policy and any(_policy(part(each)) for each in state.resource.earlier):
@@ -351,7 +397,10 @@ def _attach(state: TableState, arn: str, current: Attachments, part: Callable[[D
 
 
 def new_replicas(state: TableState) -> Requests:
-    """Replicas, with their own read units and keys. Those of a strongly consistent table come in one request."""
+    """Create the missing replicas, and set each replica's own read units and KMS key.
+
+    The replicas of a strongly consistent table are created in one request.
+    """
     together = []
     for region, replica in state.wanted.get("Replicas", {}).items():
         units = replica.get(_UNITS, {}).get("ReadCapacityUnits")
@@ -385,14 +434,20 @@ def _witness_updates(action: str, regions: Iterable[str]) -> dict[str, Any]:
 
 
 def old_replicas(state: TableState) -> Requests:
-    """Only those that the stack had defined."""
+    """Delete the replicas that the definition has dropped, if the table is eventually consistent."""
     if state.live.journal is None:
         yield from (state.request(ReplicaUpdates=[update]) for update in _removals(state))
 
 
 def dissolving(state: TableState) -> Requests:
-    """The same for a strongly consistent table. No rollback can undo it, once the table has items."""
-    if (journal := state.live.journal) is not None and journal.state not in ENDING and (updates := _removals(state)):
+    """Delete the dropped replicas and the witness of a strongly consistent table, in one request.
+
+    No rollback can undo it, once the table has items.
+    """
+    journal = state.live.journal
+    if journal is None or journal.state in ENDING:
+        return
+    if updates := _removals(state):
         yield state.request(ReplicaUpdates=updates, **_witness_updates("Delete", [journal.witness]))
 
 
@@ -406,12 +461,13 @@ def removed_regions(state: TableState) -> list[str]:
 
 
 def auto_scaling(state: TableState) -> Requests:
-    """A GlobalTable's own scalable targets. A new replica inherits targets that it may not want."""
+    """Register a GlobalTable's scalable targets, and remove those that it has dropped or a new replica inherited."""
     if not state.touches("Scaling", "Replicas"):
         return
     wanted = state.wanted.get("Scaling", {})
     inherited = [f"Read/{name}/{region}" for region in state.wanted.get("Replicas", ()) for name, _ in state.owners()]
-    for key in dict.fromkeys((*state.dropped(lambda each: each.get("Scaling", {})), *inherited, *wanted)):
+    dropped = state.dropped(lambda each: each.get("Scaling", {}))
+    for key in dict.fromkeys((*dropped, *inherited, *wanted)):
         dimension = scaled_dimension(key)
         if key not in wanted and find_target(state.live, dimension) is None:
             continue
@@ -428,7 +484,9 @@ def scaled_dimension(key: str) -> ScalingDimension:
 
 
 def _scale_here(state: TableState, dimension: ScalingDimension, settings: dict[str, Any] | None) -> Requests:
-    resource, metric = names.resource_id(state.live.name, dimension), names.metric_name(dimension)
+    """Set up auto scaling for a dimension in the stack's region, or remove it if `settings` is None."""
+    resource = names.resource_id(state.live.name, dimension)
+    metric = names.metric_name(dimension)
     target = {
         "ServiceNamespace": names.NAMESPACE,
         "ResourceId": resource,
@@ -440,8 +498,9 @@ def _scale_here(state: TableState, dimension: ScalingDimension, settings: dict[s
     bounds = {member: settings[member] for member in ("MinCapacity", "MaxCapacity")}
     yield f"{names.PREFIX}RegisterScalableTarget", target | bounds
     known = find_target(state.live, dimension)
+    default_name = f"{metric}:{resource}"[:_POLICY_NAME_LENGTH_MAX]
     policy = {
-        "PolicyName": known.policy.name if known and known.policy else f"{metric}:{resource}"[:256],
+        "PolicyName": known.policy.name if known and known.policy else default_name,
         "PolicyType": "TargetTrackingScaling",
         _TRACKING: settings[_TRACKING] | {"PredefinedMetricSpecification": {"PredefinedMetricType": metric}},
     }
@@ -449,6 +508,7 @@ def _scale_here(state: TableState, dimension: ScalingDimension, settings: dict[s
 
 
 def _scale_there(state: TableState, dimension: ScalingDimension, settings: dict[str, Any] | None) -> ApiCall:
+    """Return the request that sets up auto scaling of reads in another region, or removes it for None."""
     update: dict[str, Any] = {"AutoScalingDisabled": True}
     if settings is not None:
         update = {"MinimumUnits": settings["MinCapacity"], "MaximumUnits": settings["MaxCapacity"]}
@@ -461,17 +521,22 @@ def _scale_there(state: TableState, dimension: ScalingDimension, settings: dict[
 
 
 def settled_replicas(state: TableState) -> Requests:
-    """Waits until the other regions have made or deleted the stack's replicas."""
+    """Wait until other regions have created or deleted their replicas, by raising an error that causes a retry."""
     wanted = state.wanted.get("Replicas", {})
-    for region in (*wanted, *state.dropped(lambda each: each.get("Replicas", {}))) if state.touches("Replicas") else ():
-        check_replica(state.live, region, is_wanted=region in wanted)
+    if state.touches("Replicas"):
+        dropped = state.dropped(lambda each: each.get("Replicas", {}))
+        for region in (*wanted, *dropped):
+            check_replica(state.live, region, is_wanted=region in wanted)
     if state.touches(WITNESSES) and state.live.journal is None and witnesses_of(state.live):
         raise resource_in_use("The witness is still being deleted.")
-    yield from ()
+    yield from ()  # a step is a generator, even if it sends nothing
 
 
 def check_replica(table: Table, region: str, *, is_wanted: bool) -> None:
-    """Raises `ResourceInUseException` while the replica is on its way, and PropertyError if it has failed."""
+    """Check that a replica's creation, or its deletion if not `is_wanted`, is complete.
+
+    Raises `ResourceInUseException` while it is in progress, and PropertyError if the creation has failed.
+    """
     if (entry := replica_of(table, region)) is None:
         return
     if is_wanted and entry.state == "CREATION_FAILED":

@@ -1,4 +1,4 @@
-"""Moves resources from a nested stack to another stack that declares them too. Pure.
+"""Moves resources from a nested CloudFormation stack to another stack that declares them too. Pure.
 
 Release 0.3.0 skipped nested stacks and Amplify's tables, so its scripts deploy a parent and then the nested template.
 The second deployment adopts what the parent has made for that template. Once all its steps have succeeded, the parent
@@ -43,9 +43,12 @@ def taken_over(new: StackResource, provider: Provider, site: Site) -> StackResou
 
     Raises PropertyError if that is a table with other keys.
     """
-    for nested in (each for parts in site.adoption.nested for each in parts.resources):
+    candidates = (each for parts in site.adoption.nested for each in parts.resources)
+    for nested in candidates:
         if new.type in TABLE_TYPES:
-            if nested.physical_id == new.definition.get("TableName") and (table := own_table(nested, site)):
+            if nested.physical_id != new.definition.get("TableName"):
+                continue
+            if table := own_table(nested, site):
                 return adoption_record(new, table, site)
         elif nested.type == new.type and _collides(nested, new, provider, site):
             return replace(
@@ -60,6 +63,7 @@ def taken_over(new: StackResource, provider: Provider, site: Site) -> StackResou
 
 
 def _collides(nested: StackResource, new: StackResource, provider: Provider, site: Site) -> bool:
+    """Return whether `new` declares the same resource as the existing `nested` one. Neither is a table."""
     if new.type == kinds.MAPPING:
         return is_duplicate(nested, new.definition, site)
     return provider.exists(nested, site) and not provider.replaces(nested, new.definition)
