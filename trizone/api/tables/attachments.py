@@ -1,4 +1,7 @@
-"""Tags and the resource policy by ARN. A table and each of its streams have their own."""
+"""Reads and changes *attachments*, the tags and the resource policy of the table or stream that an ARN names.
+
+A table and each of its streams have their own. A stream is identified by its *label*, the time at the end of its ARN.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ _NONE = Attachments()
 
 
 def stream_label(arn: str) -> str:
-    """The label in a stream's ARN; "" for any other ARN."""
+    """Return the label in a stream's ARN, or "" for any other ARN."""
     match arn.split("/", 3):
         case [_, _, "stream", label]:
             return label
@@ -22,33 +25,36 @@ def stream_label(arn: str) -> str:
 
 
 def stream_owners(topology: Topology, name: str) -> Iterator[Table]:
-    """The table of this name, then the remains of its predecessors, newest first and under that name."""
+    """Yield the table of this name, and then the deleted ones that had it, newest first and under that name.
+
+    A deleted table stays in `topology.remains`, because its streams outlive it.
+    """
     if (table := topology.table_named(name)) is not None:
         yield table
     yield from (msgspec.structs.replace(each, name=name) for each in topology.remains if each.deleted_name == name)
 
 
 def stream_owner(topology: Topology, name: str, label: str) -> Table | None:
-    """The table, deleted or not, that has this stream. The label "*" stands for any."""
+    """Return the table, deleted or not, that has this stream. The label "*" stands for any."""
     owners = stream_owners(topology, name)
     return next((table for table in owners if label == "*" or any(each.label == label for each in table.streams)), None)
 
 
 def is_attachable(table: Table, arn: str, now: float) -> bool:
-    """Whether the ARN names the table itself, or one of its streams that is still readable."""
+    """Return whether the ARN names the table itself, or one of its streams that is still readable."""
     label = stream_label(arn)
     return not label or any(stream.label == label and is_readable(stream, now) for stream in table.streams)
 
 
 def attachments_of(table: Table, arn: str) -> Attachments:
-    """The attachments of the table, or of its stream if the ARN names one."""
+    """Return the attachments of the table, or of its stream if the ARN names one."""
     if label := stream_label(arn):
         return table.stream_attachments.get(label, _NONE)
     return Attachments(table.tags, table.resource_policy, table.policy_revision)
 
 
 def with_attachments(table: Table, arn: str, **changes: object) -> Table:
-    """The table with these members of `Attachments` changed. Drops the attachments of streams that are gone."""
+    """Return the table with these members of `Attachments` changed. Drops the attachments of streams that are gone."""
     label = stream_label(arn)
     if not label:
         return msgspec.structs.replace(table, **changes)

@@ -1,6 +1,8 @@
-"""The Contributor Insights setting of tables and global indexes. Hot keys are tracked whatever it says.
+"""Changes and describes the Contributor Insights setting of tables and global indexes.
 
-Rules and texts: the API reference and recorded DynamoDB responses.
+Trizone tracks hot keys whatever the setting says. An `index` of None stands for the table itself.
+
+The rules and messages follow the API reference and recorded DynamoDB responses.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ RULE_NAME_MAX: Final = 128
 
 
 def find_index(table: Table, name: str | None) -> Index | None:
-    """The global index of this name; None without a name. Raises `ResourceNotFoundException`."""
+    """Return the global index of this name; None without a name. Raises `ResourceNotFoundException`."""
     index = next((each for each in table.global_indexes if each.name == name), None)
     if name is not None and index is None:
         raise resource_not_found(f"Requested resource not found: Index: {name} not found for table: {table.name}")
@@ -29,7 +31,7 @@ def find_index(table: Table, name: str | None) -> Index | None:
 
 
 def status_of(table: Table, index: Index | None, now: float) -> str:
-    """The `ContributorInsightsStatus`. `now` is in seconds since the epoch."""
+    """Return the `ContributorInsightsStatus`. `now` is in seconds since the epoch."""
     setting = _setting(table, index)
     if setting is None:
         return "DISABLED"
@@ -39,9 +41,10 @@ def status_of(table: Table, index: Index | None, now: float) -> str:
 
 
 def with_insights(table: Table, body: dict[str, Any], now: float) -> Table:
-    """The table after an UpdateContributorInsights request. Raises ApiError."""
+    """Return the table after an UpdateContributorInsights request. Raises ApiError."""
     index = find_index(table, body.get("IndexName"))
-    enable, before = body["ContributorInsightsAction"] == "ENABLE", _setting(table, index) or Insights(False, "", 0)
+    enable = body["ContributorInsightsAction"] == "ENABLE"
+    before = _setting(table, index) or Insights(False, "", 0)
     if not enable and status_of(table, index, now) == "ENABLING":
         raise validation(
             "Table or Index is not in a valid state to update Key Access Insights: "
@@ -51,6 +54,7 @@ def with_insights(table: Table, body: dict[str, Any], now: float) -> Table:
     mode = body.get("ContributorInsightsMode", ALL_KEYS) if enable else before.mode
     if (enable, mode) == (before.enabled, before.mode):
         return table
+    # Settings are keyed by table id; an index is stored as a table of its own. Those of deleted indexes are dropped.
     ids = {table.id, *(each.table for each in table.global_indexes)}
     settings = {each: setting for each, setting in table.insights.items() if each in ids}
     settings[index.table if index else table.id] = Insights(enable, mode, now)
@@ -58,8 +62,9 @@ def with_insights(table: Table, body: dict[str, Any], now: float) -> Table:
 
 
 def summary(table: Table, index: Index | None, now: float) -> dict[str, Any]:
-    """A `ContributorInsightsSummary`."""
-    status, setting = status_of(table, index, now), _setting(table, index)
+    """Return a `ContributorInsightsSummary`."""
+    status = status_of(table, index, now)
+    setting = _setting(table, index)
     shown = {"TableName": table.name, "ContributorInsightsStatus": status}
     if index is not None:
         shown["IndexName"] = index.name
@@ -69,8 +74,9 @@ def summary(table: Table, index: Index | None, now: float) -> dict[str, Any]:
 
 
 def description(table: Table, index: Index | None, now: float) -> dict[str, Any]:
-    """The response of DescribeContributorInsights."""
-    shown, setting = summary(table, index, now), _setting(table, index)
+    """Return the response of DescribeContributorInsights."""
+    shown = summary(table, index, now)
+    setting = _setting(table, index)
     if setting is not None:
         shown["LastUpdateDateTime"] = round(setting.changed, 3)
         if setting.enabled:
@@ -83,10 +89,16 @@ def _setting(table: Table, index: Index | None) -> Insights | None:
 
 
 def _rule_names(table: Table, index: Index | None, setting: Insights) -> list[str]:
-    """PK and SK stand for partition key and sort key, C and T for accessed and throttled."""
-    resource, time = f"{table.name}-{index.name}" if index else table.name, f"-{int(setting.changed * 1000)}"
+    """Return the names of the CloudWatch rules that DynamoDB would create.
+
+    PK and SK stand for partition key and sort key, C and T for accessed and throttled.
+    """
+    resource = f"{table.name}-{index.name}" if index else table.name
+    time = f"-{int(setting.changed * 1000)}"
+    kinds = ["C", "T"] if setting.mode == ALL_KEYS else ["T"]
+    keys = ["PK", "SK"] if (index or table).keys.range else ["PK"]
     return [
         f"DynamoDBContributorInsights-{key}{kind}-{resource}"[: RULE_NAME_MAX - len(time)] + time
-        for kind in ("CT" if setting.mode == ALL_KEYS else "T")
-        for key in (("PK", "SK") if (index or table).keys.range else ("PK",))
+        for kind in kinds
+        for key in keys
     ]

@@ -1,4 +1,4 @@
-"""The parts shared by table and index descriptions."""
+"""Builds the throughput members that DescribeTable shows both for a table and for its global indexes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def warm_units(table: Table, index: Index | None = None) -> tuple[int, int]:
 
 
 def provisioned_throughput(throughput: Throughput, now: float) -> dict[str, Any]:
-    """The ProvisionedThroughput of a description."""
+    """Return the ProvisionedThroughput of a description."""
     shown: dict[str, Any] = {}
     if throughput.last_increase:
         shown["LastIncreaseDateTime"] = round(throughput.last_increase, 3)
@@ -33,13 +33,13 @@ def provisioned_throughput(throughput: Throughput, now: float) -> dict[str, Any]
 
 
 def warm_throughput(units: tuple[int, int]) -> dict[str, Any]:
-    """The WarmThroughput of a description."""
+    """Return the WarmThroughput of a description, given its (read, write) units."""
     read, write = units
     return {"ReadUnitsPerSecond": read, "WriteUnitsPerSecond": write, "Status": "ACTIVE"}
 
 
 def on_demand_throughput(read: int, write: int) -> dict[str, Any]:
-    """The OnDemandThroughput member of a description; {} if no maximum is set."""
+    """Return the OnDemandThroughput member of a description, or {} if both maximums are -1, which means unset."""
     ceilings = {"MaxReadRequestUnits": read, "MaxWriteRequestUnits": write}
     shown = {member: units for member, units in ceilings.items() if units != -1}
     return {"OnDemandThroughput": shown} if shown else {}

@@ -1,6 +1,8 @@
-"""SSESpecification: which KMS key a table names. Auto-admin looks it up, if there is a key service.
+"""Validates a request's SSESpecification, and returns the ARN of the KMS key that it chooses for a table.
 
-Rules and texts: DDB-TABLE-018, 031, 044, 047, 082 and 442. All functions raise ValidationException.
+Nothing here checks that the key exists. The auto-admin service looks it up, if the cluster has a key service.
+
+Recorded DynamoDB responses: DDB-TABLE-018, 031, 044, 047, 082 and 442. All functions raise ValidationException.
 """
 
 from __future__ import annotations
@@ -15,9 +17,10 @@ from trizone.dynamo.errors import ApiError, validation
 
 
 def key_of(specification: Mapping[str, Any] | None, region: str, account_id: str = DEFAULT_ACCOUNT_ID) -> str:
-    """The ARN of the requested key; "" for the default encryption. SSEType KMS alone implies Enabled."""
+    """Return the ARN of the requested key, or "" for the default encryption. SSEType KMS alone implies Enabled."""
     wanted = specification or {}
-    kind, key = wanted.get("SSEType"), wanted.get("KMSMasterKeyId")
+    kind = wanted.get("SSEType")
+    key = wanted.get("KMSMasterKeyId")
     enabled = wanted.get("Enabled", kind is not None)
     for member, given in (("SSEType", kind), ("KMSMasterKeyId", key)):
         if given and wanted.get("Enabled") is False:
@@ -30,7 +33,7 @@ def key_of(specification: Mapping[str, Any] | None, region: str, account_id: str
 
 
 def named_key(members: Mapping[str, Any], region: str, account_id: str) -> str:
-    """The ARN of the key that an unchecked SSESpecification or replica update chooses, or ""."""
+    """Return the ARN of the key that an unchecked SSESpecification or replica update chooses, or ""."""
     is_chosen = members.get("Enabled", "SSEType" in members or "KMSMasterKeyId" in members)
     return _resolved(_arn(members.get("KMSMasterKeyId") or AWS_KEY, region, account_id)) if is_chosen else ""
 
@@ -38,7 +41,7 @@ def named_key(members: Mapping[str, Any], region: str, account_id: str) -> str:
 def changed_key(
     current: str, specification: Mapping[str, Any], region: str, account_id: str = DEFAULT_ACCOUNT_ID
 ) -> str:
-    """Like `key_of`, for an existing table whose `current` key may be empty."""
+    """Return the key that UpdateTable requests, like `key_of`, but refuse the table's `current` one ("" if none)."""
     key = key_of(specification, region, account_id)
     if not key and not current:
         raise _invalid("Table is already encrypted by default")
@@ -51,6 +54,7 @@ def changed_key(
 
 
 def _arn(key: str, region: str, account_id: str) -> str:
+    """Return the ARN for a key's id, alias or ARN."""
     if key.startswith("arn:"):
         return key
     kind = "" if key.startswith("alias/") else "key/"

@@ -1,4 +1,7 @@
-"""Checks of a CreateTable request's indexes, in DynamoDB's words and order. All raise ApiError."""
+"""Validates the indexes of a CreateTable request, with DynamoDB's messages and in its order.
+
+All checks raise ApiError. `defined` has the names in the request's AttributeDefinitions.
+"""
 
 from __future__ import annotations
 
@@ -28,14 +31,14 @@ INDEX_LISTS = ("LocalSecondaryIndexes", "GlobalSecondaryIndexes", "VectorIndexes
 
 
 def check_index_lists(body: dict[str, Any]) -> None:
-    """An index list must not be empty if it is present."""
+    """Refuse a list of indexes that is present but empty."""
     for member in INDEX_LISTS:
         if body.get(member) == []:
             raise validation(f"{INVALID}List of {member} is empty")
 
 
 def check_indexes(body: dict[str, Any], defined: Sequence[str]) -> None:
-    """The indexes of a request whose keys are all defined."""
+    """Validate all indexes of a request whose keys are all defined."""
     local, global_, vector = (body.get(member) or [] for member in INDEX_LISTS)
     if local:
         _check_local(local, body["KeySchema"], defined)
@@ -55,12 +58,14 @@ def _check_local(indexes: list[dict[str, Any]], table_keys: list[dict[str, str]]
             "LocalSecondaryIndex"
         )
     for index in indexes:
-        keys, name = index["KeySchema"], index["IndexName"]
+        keys = index["KeySchema"]
+        name = index["IndexName"]
         check_index_keys_are_defined([element["AttributeName"] for element in keys], defined)
         check_key_order(keys)
         if len(keys) != 2:
             raise validation(f"{INVALID}Index KeySchema does not have a range key for index: {name}")
-        table_hash, index_hash = table_keys[0]["AttributeName"], keys[0]["AttributeName"]
+        table_hash = table_keys[0]["AttributeName"]
+        index_hash = keys[0]["AttributeName"]
         if table_hash != index_hash:
             raise validation(
                 f"{INVALID}Index KeySchema does not have the same leading hash key as table KeySchema for index: "
@@ -89,7 +94,7 @@ def _check_global(indexes: list[dict[str, Any]], defined: Sequence[str], billing
 
 
 def check_global_keys(keys: list[dict[str, str]]) -> None:
-    """Up to four HASH elements, then up to four RANGE elements, with distinct names (DDB-TABLE-123)."""
+    """Require up to four HASH elements, then up to four RANGE elements, with distinct names (DDB-TABLE-123)."""
     types = [element["KeyType"] for element in keys]
     if types in (["HASH"], ["HASH", "RANGE"]) or types[0] != "HASH":
         check_key_order(keys)
@@ -105,19 +110,23 @@ def check_global_keys(keys: list[dict[str, str]]) -> None:
 
 def check_projection(projection: dict[str, Any]) -> None:
     """Validate an index's Projection."""
-    kind, attributes = projection.get("ProjectionType"), projection.get("NonKeyAttributes")
+    kind = projection.get("ProjectionType")
+    attributes = projection.get("NonKeyAttributes")
     if kind is None:
         raise validation(f"{INVALID}Unknown ProjectionType: null")
     if kind == "INCLUDE" and attributes is None:
         raise validation(f"{INVALID}ProjectionType is INCLUDE, but NonKeyAttributes is not specified")
     if kind != "INCLUDE" and attributes is not None:
         raise validation(f"{INVALID}ProjectionType is {kind}, but NonKeyAttributes is specified")
-    if attributes and (twice := next((name for name in attributes if attributes.count(name) > 1), None)):
+    if not attributes:
+        return
+    twice = next((name for name in attributes if attributes.count(name) > 1), None)
+    if twice:
         raise validation(f"{INVALID}Duplicate element in NonKeyAttributes: {twice}")
 
 
 def check_names(indexes: Iterable[Index]) -> None:
-    """Indexes of all kinds share one set of names."""
+    """Refuse two indexes with the same name, even if they are of different kinds."""
     seen: set[str] = set()
     for index in indexes:
         if index.name in seen:
@@ -126,8 +135,12 @@ def check_names(indexes: Iterable[Index]) -> None:
 
 
 def _projected(index: Index) -> int:
-    searched = 1 + len(index.vector.schema) - len(index.keys.hash) if index.vector else 0
-    return len(index.non_key_attributes) + searched
+    """Return how many attributes of the index count towards `PROJECTED_ATTRIBUTES_MAX`."""
+    count = len(index.non_key_attributes)
+    if index.vector:
+        filter_count = len(index.vector.schema) - len(index.keys.hash)
+        count += 1 + filter_count
+    return count
 
 
 def check_projected(indexes: Iterable[Index]) -> None:
@@ -144,5 +157,5 @@ def check_units(table: Table, index: Index, wanted: Mapping[str, Any]) -> None:
     provisioned = "" if table.billing == "PAY_PER_REQUEST" else "the table BillingMode is PROVISIONED"
     ceilings = wanted.get("OnDemandThroughput") or {}
     check_on_demand_ceilings(ceilings, provisioned=provisioned, lowest=1, index=index.name)
-    bare = msgspec.structs.replace(index, warm_read=0, warm_write=0)
-    check_first(wanted.get("WarmThroughput") or {}, table, bare)
+    with_default_warm_units = msgspec.structs.replace(index, warm_read=0, warm_write=0)
+    check_first(wanted.get("WarmThroughput") or {}, table, with_default_warm_units)

@@ -1,4 +1,4 @@
-"""Indexes in the responses of DescribeTable and related operations."""
+"""Describes a table's indexes for the responses of DescribeTable and related operations."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Counts(NamedTuple):
 
 
 def describe_indexes(table: Table, table_arn: str, now: float, counts: Mapping[str, Counts]) -> dict[str, Any]:
-    """One list for each kind of index that the table has. `counts` by name."""
+    """Return the description's list for each kind of index that the table has. `counts` is keyed by index name."""
 
     def common(index: Index) -> dict[str, Any]:
         items, size = counts.get(index.name, Counts())
@@ -41,11 +41,13 @@ def describe_indexes(table: Table, table_arn: str, now: float, counts: Mapping[s
 
 
 def _state(table: Table, index: Index) -> dict[str, Any]:
+    """Return IndexStatus, and Backfilling while the index is being added to an existing table."""
     is_added = index.status == "CREATING" and table.status != "CREATING"
     return {"IndexStatus": index.status} | ({"Backfilling": index.backfilling} if is_added else {})
 
 
 def _units(table: Table, index: Index, now: float) -> dict[str, Any]:
+    """Return the throughput members of a global index."""
     shown = {
         "ProvisionedThroughput": provisioned_throughput(index.throughput, now),
         "WarmThroughput": warm_throughput(warm_units(table, index)),

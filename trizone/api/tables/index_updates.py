@@ -1,6 +1,8 @@
-"""UpdateTable's updates of global and vector indexes: one is created or deleted in a call, others' units changed.
+"""Validates and applies UpdateTable's changes to global and vector indexes, together called *derived* indexes.
 
-Texts: as public reports of answers by DynamoDB have them, most of all DDB-TABLE-137, 152, 160 to 164, 169 and 456,
+A request may create or delete one index, and change the throughput of others.
+
+Messages follow public reports of DynamoDB's responses, most of all DDB-TABLE-137, 152, 160 to 164, 169 and 456,
 and for vector indexes AWS's fidelity tests and the answers that ExtendDB recorded in August 2026. All checks raise
 ApiError.
 """
@@ -32,14 +34,15 @@ from trizone.dynamo.table import Index, KeySchema, ScalarType, Table, Throughput
 from trizone.dynamo.throughput_changes import changed_throughput
 
 ALLOCATION_S_MAX = 60.0
+"""A new vector index whose backfill has not begun after this many seconds counts as stuck."""
 _IN_USE = "Attempt to change a resource which is still in use: "
 
 
 class _Kind(NamedTuple):
     """A kind of derived index, as requests and messages name it."""
 
-    shape: str
-    words: str
+    shape: str  # its name in the service model
+    words: str  # its name in messages
     actions: tuple[str, ...]
     count_max: int
 
@@ -55,7 +58,7 @@ _VECTOR = _Kind("VectorIndex", "vector secondary index", ("Create", "Delete"), v
 
 
 def check_updates(body: Mapping[str, Any]) -> None:
-    """The checks that do not need the table."""
+    """Validate a request's index updates, as far as that is possible without the table."""
     for kind in (_GLOBAL, _VECTOR):
         names = [_action(kind, update)["IndexName"] for update in kind.updates(body)]
         for name in names:
@@ -64,7 +67,10 @@ def check_updates(body: Mapping[str, Any]) -> None:
                     f"{INVALID}Only one {kind.words} update per index is allowed simultaneously. Index: {name}"
                 )
     defined = [definition["AttributeName"] for definition in body.get("AttributeDefinitions") or ()]
-    for wanted in filter(None, (update.get("Create") for update in _VECTOR.updates(body))):
+    for update in _VECTOR.updates(body):
+        wanted = update.get("Create")
+        if not wanted:
+            continue
         vector_checks.check_space(wanted)
         vector_checks.check_definitions(wanted, defined)
         check_projection(wanted["Projection"])
@@ -73,7 +79,7 @@ def check_updates(body: Mapping[str, Any]) -> None:
 
 
 def _action(kind: _Kind, update: Mapping[str, Any]) -> dict[str, Any]:
-    """The single action of an index update."""
+    """Validate and return the single action of an index update."""
     given = [update[action] for action in kind.actions if update.get(action) is not None]
     if not given:
         members = ", ".join(f"{kind.shape}Update.{action}" for action in kind.actions)
@@ -104,7 +110,7 @@ def with_updated_indexes(table: Table, body: Mapping[str, Any], now: float) -> T
 
 
 def being_updated(before: Table, after: Table, body: Mapping[str, Any]) -> Table:
-    """The table for the UpdateTable response: deleted indexes are still listed, and changed ones are updating."""
+    """Return the table as UpdateTable's response shows it, with indexes that are DELETING or UPDATING."""
     updated = {each["Update"]["IndexName"] for each in _GLOBAL.updates(body) if "Update" in each}
     kept = {index.name for index in after.derived_indexes}
     shown = [
@@ -122,6 +128,7 @@ def being_updated(before: Table, after: Table, body: Mapping[str, Any]) -> Table
 
 
 def _with_index(table: Table, kind: _Kind, wanted: dict[str, Any], definitions: list[dict[str, Any]] | None) -> Table:
+    """Validate a Create action, and return the table with the new index."""
     names = [definition["AttributeName"] for definition in definitions or ()]
     if kind is _GLOBAL:
         if definitions is None:
@@ -150,23 +157,29 @@ def _check_new_global(table: Table, wanted: dict[str, Any], defined: list[str]) 
 
 
 def _check_name_is_free(table: Table, index: Index) -> None:
-    for other in (each for each in table.indexes if each.name == index.name):
+    for other in table.indexes:
+        if other.name != index.name:
+            continue
         if index.vector is not None and other.status == "CREATING":
             raise resource_in_use(f"{_IN_USE}Index is being created.  Table: {table.name} Index: {index.name}")
         raise validation("Attempting to create an index which already exists")
 
 
 def _check_same_types(table: Table, index: Index, given: Mapping[str, ScalarType]) -> None:
-    """A new index cannot give a key, filter or vector another type. DynamoDB ignores the definitions that the index
-    does not use, whatever their types (the Parity Suite, July 2026)."""
-    known, space = table.attribute_types, index.vector
+    """Check that a new index gives no existing key, filter or vector attribute another type.
+
+    DynamoDB ignores the definitions that the index does not use, whatever their types (the Parity Suite, July 2026).
+    """
+    known = table.attribute_types
+    space = index.vector
     types = known | {name: given[name] for name in index.defined_attributes}
     for keys in (table.keys, *map(_defining_keys, table.indexes)):
         if any(types[name] != known[name] for name in keys.attributes):
             raise _redefined(_schema_text(keys, known), _schema_text(keys, types))
         if space is not None and space.attribute in keys.attributes:
             raise _redefined(_schema_text(keys, known), _vector_text(space))
-    for other in (each.vector for each in table.vector_indexes if each.vector):
+    existing_spaces = [each.vector for each in table.vector_indexes if each.vector]
+    for other in existing_spaces:
         if other.attribute in index.defined_attributes:
             raise _redefined(_vector_text(other), _schema_text(_defining_keys(index), types))
         if space is not None and space.attribute == other.attribute and space.dimensions != other.dimensions:
@@ -185,7 +198,7 @@ def _vector_text(space: VectorSpace) -> str:
 
 
 def _defining_keys(index: Index) -> KeySchema:
-    """The filters of a vector index stand where range attributes would."""
+    """Return the index's typed attributes as a key schema. A vector index's filters count as range attributes."""
     return KeySchema(index.keys.hash, tuple(name for name in index.defined_attributes if name not in index.keys.hash))
 
 
@@ -195,6 +208,7 @@ def _schema_text(keys: KeySchema, types: Mapping[str, str]) -> str:
 
 
 def _check_units_given(table: Table, name: str, wanted: Mapping[str, Any]) -> None:
+    """Check that an index has valid ProvisionedThroughput if its table is provisioned, and otherwise none."""
     throughput = wanted.get("ProvisionedThroughput")
     checks.check_throughput_bounds(throughput)
     if table.billing == "PAY_PER_REQUEST":
@@ -224,6 +238,7 @@ def only_one_index() -> ApiError:
 
 
 def _without_index(table: Table, kind: _Kind, name: str) -> Table:
+    """Validate a Delete action, and return the table without the index."""
     gone = _existing(table, kind, name, "delete")
     if kind is _VECTOR and gone.status == "CREATING" and not gone.backfilling:
         raise resource_in_use(
@@ -238,8 +253,10 @@ def _without_index(table: Table, kind: _Kind, name: str) -> Table:
 
 
 def check_table_can_go(table: Table, topology: Topology, now: float) -> None:
-    """A table cannot be deleted while it gains a vector index. A stuck allocation must not keep it for ever."""
-    for index in table.vector_indexes if table.status != "CREATING" else ():
+    """Refuse to delete a table while a vector index is being added to it, unless that index's allocation is stuck."""
+    if table.status == "CREATING":
+        return
+    for index in table.vector_indexes:
         job = JOBS.get(topology.records, index_job_id(index.table))
         is_stuck = not index.backfilling and job is not None and abs(now - job.started) > ALLOCATION_S_MAX
         if index.status == "CREATING" and not is_stuck:
@@ -247,7 +264,7 @@ def check_table_can_go(table: Table, topology: Topology, now: float) -> None:
 
 
 def _with_indexes(table: Table, indexes: tuple[Index, ...], types: Mapping[str, ScalarType]) -> Table:
-    """The table with these derived indexes. As on DynamoDB, attribute definitions that nothing uses are dropped."""
+    """Return the table with these derived indexes. As on DynamoDB, unused attribute definitions are dropped."""
     changed = table.with_derived(indexes)
     used = used_attributes(changed)
     return msgspec.structs.replace(
@@ -256,11 +273,12 @@ def _with_indexes(table: Table, indexes: tuple[Index, ...], types: Mapping[str, 
 
 
 def _in_order(known: Mapping[str, ScalarType], types: Mapping[str, ScalarType]) -> list[tuple[str, ScalarType]]:
-    """The attribute definitions, existing ones first."""
+    """Return the attribute definitions, existing ones first."""
     return [(name, types[name]) for name in known] + [(name, kind) for name, kind in types.items() if name not in known]
 
 
 def _existing(table: Table, kind: _Kind, name: str, doing: str) -> Index:
+    """Return the index of this kind and name, or raise ApiError. `doing` is the verb for the message."""
     found = next((index for index in kind.of(table) if index.name == name), None)
     if found is not None:
         return found
@@ -273,6 +291,7 @@ def _existing(table: Table, kind: _Kind, name: str, doing: str) -> Index:
 
 
 def _with_changed_index(table: Table, wanted: dict[str, Any], now: float) -> Table:
+    """Validate an Update action, and return the table with the index's new throughput."""
     index = _existing(table, _GLOBAL, wanted["IndexName"], "update")
     if table.billing == "PAY_PER_REQUEST" and not (wanted.get("OnDemandThroughput") or wanted.get("WarmThroughput")):
         raise validation(
@@ -287,19 +306,20 @@ def _with_changed_index(table: Table, wanted: dict[str, Any], now: float) -> Tab
 
 
 def _with_units(table: Table, index: Index, wanted: dict[str, Any], now: float) -> Index:
+    """Return the index with the requested ProvisionedThroughput, if there is one."""
     units = wanted.get("ProvisionedThroughput")
     if not units:
         return index
     _check_units_given(table, index.name, wanted)
     read, write = units["ReadCapacityUnits"], units["WriteCapacityUnits"]
     current = index.throughput
-    first = current == Throughput()
+    first = current == Throughput()  # it had no units, because the table was on demand
     throughput = Throughput(read, write) if first else changed_throughput(current, read, write, now, index.name)
     return msgspec.structs.replace(index, throughput=throughput)
 
 
 def _with_billing(table: Table) -> Table:
-    """Indexes follow their table's billing mode."""
+    """Clear the indexes' settings that do not fit the table's billing mode, and require units if it is provisioned."""
     if table.billing == "PAY_PER_REQUEST":
         indexes = tuple(
             msgspec.structs.replace(index, throughput=Throughput()) if index.throughput != Throughput() else index

@@ -1,4 +1,7 @@
-"""UpdateTable's ReplicaUpdates, and the description of a global table's replicas.
+"""Validates and applies UpdateTable's ReplicaUpdates, and describes a global table's replicas.
+
+A global table has an *entry* (`RegionReplica`) for each region, including its own. A strongly consistent one also has a
+*journal*, the log through which all its regions write. That becomes its `ended_journal` when it ends.
 
 The region that receives the request records the change in its catalog, and its replicator carries it out. Messages
 follow DynamoDB in October 2026 (DDB-TABLE-223 and 307 in the findings of AWS's controller for Kubernetes) and public
@@ -30,6 +33,7 @@ OVERRIDES: Final = (
     "GlobalSecondaryIndexes",
     "TableClassOverride",
 )
+"""The settings for a single replica that Trizone does not support."""
 READ_OVERRIDE: Final = "ProvisionedThroughputOverride"
 SOURCE_MS: Final = 86_400_000
 """How long a region cannot be removed after it was the source of a new replica."""
@@ -40,10 +44,11 @@ ENDING: Final = ("ENDING", "FORCED")
 """The states of a journal whose other regions are about to go."""
 
 _SHOWN: Final = {"CREATING": "CREATING", "FILLING": "CREATING", "ACTIVE": "ACTIVE", "DELETING": "DELETING"}
+"""The ReplicaStatus for each state in which an entry counts as an existing replica."""
 
 
 def check_replica_updates(updates: Sequence[Mapping[str, Any]], region: str) -> None:
-    """The checks that do not need the table. `region` is the local region."""
+    """Validate the updates as far as that is possible without the table. `region` is the local region."""
     named = []
     for update in updates:
         given = [action for action in ACTIONS if update.get(action) is not None]
@@ -86,14 +91,17 @@ def with_replica_updates(
         elif (wanted := update.get("Update")) is not None:
             if not is_replica(table, wanted["RegionName"]):
                 raise replica_not_found(table, wanted["RegionName"])
-            table = _with_read_override(table, wanted) if READ_OVERRIDE in wanted else table
-            table = _with_key(table, wanted, account_id) if "KMSMasterKeyId" in wanted else table
+            if READ_OVERRIDE in wanted:
+                table = _with_read_override(table, wanted)
+            if "KMSMasterKeyId" in wanted:
+                table = _with_key(table, wanted, account_id)
         elif (wanted := update.get("Delete")) is not None:
             table = without_replica(table, wanted["RegionName"], region, now)
     return table
 
 
 def _with_key(table: Table, wanted: Mapping[str, Any], account_id: str) -> Table:
+    """Set a replica's own KMS key, or clear it if the action has none."""
     region = wanted["RegionName"]
     keys = {other: key for other, key in table.replica_keys.items() if other != region}
     if key := wanted.get("KMSMasterKeyId"):
@@ -102,7 +110,9 @@ def _with_key(table: Table, wanted: Mapping[str, Any], account_id: str) -> Table
 
 
 def _with_read_override(table: Table, wanted: Mapping[str, Any]) -> Table:
-    region, units = wanted["RegionName"], wanted.get(READ_OVERRIDE, {}).get("ReadCapacityUnits")
+    """Set a replica's own read capacity, or clear it if the action has none."""
+    region = wanted["RegionName"]
+    units = wanted.get(READ_OVERRIDE, {}).get("ReadCapacityUnits")
     overrides = {other: read for other, read in table.read_overrides.items() if other != region}
     if units is not None:
         if table.billing == "PAY_PER_REQUEST":
@@ -115,20 +125,23 @@ def _with_read_override(table: Table, wanted: Mapping[str, Any]) -> Table:
 def with_replica(
     table: Table, added: str, region: str, regions: Collection[str], now: float, *, needs_stream: bool = True
 ) -> Table:
-    """The table with a replica that is to be made in another region."""
+    """Return the table with a replica that is to be created in the region `added`. `region` is the local one."""
     if added not in regions:
         raise validation(
             f"Region {added} is not supported. The latest version of global tables are only supported in the following "
             f"regions: [{', '.join(sorted(regions))}]"
         )
-    if (entry := replica_of(table, added)) is not None and _SHOWN.get(entry.state) == "CREATING":
+    entry = replica_of(table, added)
+    if entry is not None and _SHOWN.get(entry.state) == "CREATING":
         raise resource_in_use("The resource which you are attempting to change is in use.")
     if is_replica(table, added):
         raise validation(
             f"Failed to create a the new replica of table with name: ‘{table.name}’ because one or more replicas "
             "already existed as tables."
         )
-    table = with_inherited_targets(_with_stream(table, now) if needs_stream else table, region, added)
+    if needs_stream:
+        table = _with_stream(table, now)
+    table = with_inherited_targets(table, region, added)
     if table.ended_journal is not None:  # its failure is no longer the latest
         table = msgspec.structs.replace(table, ended_journal=msgspec.structs.replace(table.ended_journal, failure=""))
     table = made_global(table, region, int(now * 1000))
@@ -138,7 +151,7 @@ def with_replica(
 
 
 def _with_stream(table: Table, now: float) -> Table:
-    """Global tables need a stream of both images. Enables one if there is none; another view type is an error."""
+    """Enable the stream of both images that a global table needs. A stream of another view type is an error."""
     if table.stream is None:
         specification = {"StreamEnabled": True, "StreamViewType": VIEW}
         return msgspec.structs.replace(table, streams=changed_streams(table, specification, now))
@@ -150,8 +163,10 @@ def _with_stream(table: Table, now: float) -> Table:
 
 
 def without_replica(table: Table, removed: str, region: str, now: float, state: str = "DELETING") -> Table:
-    """The table without a region's replica, which is then deleted there; with the state CUT_OFF it stays as a table of
-    its own."""
+    """Return the table with the replica in the region `removed` marked for deletion.
+
+    With the state CUT_OFF, that replica stays as an independent table instead.
+    """
     if not is_replica(table, removed):
         raise replica_not_found(table, removed)
     check_no_source(table, removed, now)
@@ -160,7 +175,7 @@ def without_replica(table: Table, removed: str, region: str, now: float, state: 
 
 
 def check_no_source(table: Table, removed: str, now: float) -> None:
-    """A region that recently was the source of new replicas cannot be removed while they exist."""
+    """Refuse to remove a region that recently was the source of new replicas, while they exist."""
     since = int(now * 1000) - SOURCE_MS
     if table.global_version == "2019.11.21" and any(
         replica.by == removed and replica.region != removed and replica.state in PRESENT and replica.since > since
@@ -173,7 +188,7 @@ def check_no_source(table: Table, removed: str, now: float) -> None:
 
 
 def replica_not_found(table: Table, region: str) -> ApiError:
-    """The error for a region without a replica. DynamoDB's message differs if the table has no replicas at all."""
+    """Return the error for a region without a replica. DynamoDB's message differs if the table has none at all."""
     if not others(table):
         return validation(
             "Replica specified in the Replica Update or Replica Delete action of the request was not found."
@@ -185,13 +200,13 @@ def replica_not_found(table: Table, region: str) -> ApiError:
 
 
 def is_replica(table: Table, region: str) -> bool:
-    """Whether the region takes part, or is about to."""
+    """Return whether the region has a replica of the table, or is about to get one."""
     entry = replica_of(table, region)
     return entry is not None and entry.state in PRESENT
 
 
 def others(table: Table) -> list[RegionReplica]:
-    """The replicas in other regions, including those being removed; none if this table is no longer a replica."""
+    """Return the replicas in other regions, including those being removed; none if this region has left."""
     own = replica_of(table, table.region) if table.region else None
     if own is None or own.state not in _SHOWN:
         return []
@@ -214,12 +229,12 @@ def with_shared_changes(before: Table, after: Table, now: float) -> Table:
 
 
 def describe_replicas(table: Table) -> dict[str, Any]:
-    """The replica members of a table's description, which list only the other regions."""
+    """Return the replica members of a table's description, which list only the other regions."""
     found = [
         {"RegionName": replica.region, "ReplicaStatus": status_in(table, replica)}
         | _indexes(table)
         | _override(table, replica.region)
-        | ({"KMSMasterKeyId": key} if (key := table.replica_keys.get(replica.region)) else {})
+        | _kms_key(table, replica.region)
         for replica in others(table)
     ]
     reason = table.ended_journal.failure if table.ended_journal else ""
@@ -234,12 +249,17 @@ def describe_replicas(table: Table) -> dict[str, Any]:
         for replica in table.replicas
         if replica.state == "CREATION_FAILED"
     ]
-    # DynamoDB omits EVENTUAL, but both releases show it.
+    # DynamoDB omits EVENTUAL, but Trizone's earlier releases show it.
     is_eventual = bool(receiving_regions(table) if table.ended_journal else found or failed)
+    consistency = ""
+    if table.journal:
+        consistency = "STRONG"
+    elif is_eventual:
+        consistency = "EVENTUAL"
     members = {
         "Replicas": found + failed,
         "GlobalTableWitnesses": witnesses_of(table),
-        "MultiRegionConsistency": "STRONG" if table.journal else is_eventual and "EVENTUAL",
+        "MultiRegionConsistency": consistency,
     }
     if table.global_version != "2019.11.21" or not any(members.values()):
         return {}
@@ -247,7 +267,7 @@ def describe_replicas(table: Table) -> dict[str, Any]:
 
 
 def witnesses_of(table: Table) -> list[dict[str, str]]:
-    """GlobalTableWitnesses. A witness whose table could not be created is not shown."""
+    """Return the description's GlobalTableWitnesses. A witness whose table could not be created is not shown."""
     journal = table.journal or table.ended_journal
     if journal is None or not journal.witness or journal.failure:
         return []
@@ -257,17 +277,24 @@ def witnesses_of(table: Table) -> list[dict[str, str]]:
 
 
 def status_in(table: Table, replica: RegionReplica) -> str:
-    """The ReplicaStatus. The regions of a strongly consistent table come and go together."""
+    """Return a replica's ReplicaStatus. The regions of a strongly consistent table come and go together."""
     return _status_of_journal(table.journal) if table.journal and replica.state in PRESENT else status_of(replica)
 
 
 def _status_of_journal(journal: Journal) -> str:
-    return "DELETING" if journal.state in ENDING else "ACTIVE" if journal.state == "ACTIVE" else "CREATING"
+    if journal.state in ENDING:
+        return "DELETING"
+    return "ACTIVE" if journal.state == "ACTIVE" else "CREATING"
 
 
 def status_of(replica: RegionReplica) -> str:
-    """The status of the entry itself."""
+    """Return the ReplicaStatus of the entry alone, regardless of any journal."""
     return _SHOWN[replica.state]
+
+
+def _kms_key(table: Table, region: str) -> dict[str, Any]:
+    key = table.replica_keys.get(region)
+    return {"KMSMasterKeyId": key} if key else {}
 
 
 def _indexes(table: Table) -> dict[str, Any]:
@@ -277,6 +304,7 @@ def _indexes(table: Table) -> dict[str, Any]:
 
 
 def _override(table: Table, region: str) -> dict[str, Any]:
+    """Return the members that describe a replica's own read capacity, if it has one."""
     if (read := table.read_overrides.get(region)) is None:
         return {}
     warm = max(read, table.warm_read), max(table.throughput.write, table.warm_write)

@@ -1,4 +1,8 @@
-"""Enabling and disabling streams, in DynamoDB's words: DDB-TABLE-018, 437 and 442."""
+"""Validates and applies the StreamSpecification of CreateTable and UpdateTable.
+
+A table keeps its disabled streams while they are readable, and its enabled stream comes last. A stream's *label* is the
+time at which it was enabled. Messages follow recorded DynamoDB responses (DDB-TABLE-018, 437 and 442).
+"""
 
 from __future__ import annotations
 
@@ -12,14 +16,15 @@ from trizone.cluster.features import Feature
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import DISABLED_STREAM_SECONDS, StreamView, Table, TableStream, label_at
 
-_STEP = 0.001
+_LABEL_RESOLUTION_S = 0.001
 
 
 def new_stream(specification: dict[str, Any] | None, now: float) -> TableStream | None:
-    """The stream of a new table. Raises ApiError."""
+    """Return the stream that a new table asks for, or None. Raises ApiError."""
     if not specification:
         return None
-    enabled, view = specification["StreamEnabled"], specification.get("StreamViewType")
+    enabled = specification["StreamEnabled"]
+    view = specification.get("StreamViewType")
     if enabled and not view:
         raise validation(f"{INVALID}Table is being created with a stream enabled, UpdateViewType is required")
     if view and not enabled:
@@ -36,7 +41,8 @@ def changed_streams(
 
     With `may_replace`, a stream of another view type ends in the same change, so that no write misses both.
     """
-    current, view = table.stream, specification.get("StreamViewType")
+    current = table.stream
+    view = specification.get("StreamViewType")
     if may_replace and current is not None and view not in (None, current.view):
         ended = changed_streams(table, {"StreamEnabled": False}, now)
         return changed_streams(msgspec.structs.replace(table, streams=ended), specification, now)
@@ -47,7 +53,7 @@ def changed_streams(
         if current is not None:
             raise validation(f"Table already has an enabled stream: TableName: {table.name}")
         # No two streams of a table may have one label.
-        since = max((stream.enabled + _STEP for stream in kept), default=0.0)
+        since = max((stream.enabled + _LABEL_RESOLUTION_S for stream in kept), default=0.0)
         return (*kept, _stream(view, max(now, since)))
     if view:
         raise validation(f"{INVALID}If stream is being disabled, then UpdateViewType must not be specified")
@@ -57,7 +63,10 @@ def changed_streams(
 
 
 def with_shard_format(table: Table, before: Table | None, topology: Topology) -> Table:
-    """Give a stream that `before` lacks the shard ids and ending numbers that every router can show."""
+    """Give a newly enabled stream the newest format of shard ids and ending numbers that every router supports.
+
+    `before` is the table before the change, or None if it is new. Existing streams keep their format.
+    """
     stream = table.stream
     known = [each.label for each in before.streams] if before else []
     if stream is None or stream.label in known or not topology.enabled(Feature.CLOSING_SHARDS):
@@ -67,7 +76,7 @@ def with_shard_format(table: Table, before: Table | None, topology: Topology) ->
 
 
 def is_readable(stream: TableStream, now: float) -> bool:
-    """Whether the stream may still have records."""
+    """Return whether the stream may still have records."""
     return not stream.disabled or now < stream.disabled + DISABLED_STREAM_SECONDS
 
 

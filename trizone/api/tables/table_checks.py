@@ -1,6 +1,6 @@
-"""Checks that CreateTable and UpdateTable share, in DynamoDB's words. All raise ApiError.
+"""Validates the members that CreateTable and UpdateTable share, with DynamoDB's messages. All checks raise ApiError.
 
-Texts: as the Parity Suite and public reports of answers by DynamoDB have them.
+The messages follow the Parity Suite and public reports of DynamoDB's responses.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ KeySchemaElements = Sequence[dict[str, str]]
 
 
 def not_supported(member: str) -> ApiError:
-    """The error for an unimplemented feature, which must not be accepted and then silently ignored."""
+    """Return the error for an unimplemented feature, which must not be accepted and then silently ignored."""
     return validation(f"{INVALID}Trizone does not support {member} yet")
 
 
@@ -50,7 +50,7 @@ def check_throughput_bounds(
 
 
 def check_on_demand_without_units(billing: str | None, throughput: dict[str, int] | None) -> None:
-    """On-demand tables have no capacity units."""
+    """Reject capacity units for an on-demand table."""
     if billing == "PAY_PER_REQUEST" and throughput:
         raise validation(
             f"{INVALID}Neither ReadCapacityUnits nor WriteCapacityUnits can be specified when BillingMode is "
@@ -59,8 +59,10 @@ def check_on_demand_without_units(billing: str | None, throughput: dict[str, int
 
 
 def check_on_demand_ceilings(ceilings: dict[str, int], *, provisioned: str, lowest: int, index: str = "") -> None:
-    """Validate the OnDemandThroughput of a table or index. `provisioned` is the error message for a provisioned table,
-    otherwise "". `lowest` is 1, or -1 if that value may remove a maximum.
+    """Validate the OnDemandThroughput of a table or index.
+
+    `provisioned` ends the error message for a provisioned table, and is "" for an on-demand one. `lowest` is 1, or -1
+    if that value may remove a maximum.
     """
     members = [member for member in ("MaxReadRequestUnits", "MaxWriteRequestUnits") if member in ceilings]
     if members and provisioned:
@@ -75,7 +77,7 @@ def check_on_demand_ceilings(ceilings: dict[str, int], *, provisioned: str, lowe
 
 
 def check_keys_are_defined(elements: KeySchemaElements, defined: Sequence[str]) -> None:
-    """Every key attribute of the table needs a definition."""
+    """Check that every key attribute of the table is in `defined`, the names of the AttributeDefinitions."""
     names = [element["AttributeName"] for element in elements]
     if len(names) > len(defined) or (len(names) > 1 and not set(names) <= set(defined)):
         raise validation("Invalid KeySchema: Some index key attribute have no definition")
@@ -83,7 +85,7 @@ def check_keys_are_defined(elements: KeySchemaElements, defined: Sequence[str]) 
 
 
 def check_index_keys_are_defined(names: Sequence[str], defined: Sequence[str]) -> None:
-    """Every key attribute of an index needs a definition."""
+    """Check that every key attribute of an index is in `defined`, the names of the AttributeDefinitions."""
     if not set(names) <= set(defined):
         raise validation(
             f"{INVALID}Some index key attributes are not defined in AttributeDefinitions. "
@@ -93,8 +95,9 @@ def check_index_keys_are_defined(names: Sequence[str], defined: Sequence[str]) -
 
 
 def check_defined_once(names: Sequence[str]) -> None:
-    """No attribute has two definitions."""
-    if twice := next((name for name, count in Counter(names).items() if count > 1), None):
+    """Check that no attribute has two definitions."""
+    twice = next((name for name, count in Counter(names).items() if count > 1), None)
+    if twice:
         raise validation(f"Attribute Name is duplicated: {twice}")
 
 

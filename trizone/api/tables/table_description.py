@@ -28,7 +28,7 @@ NO_COUNTS: Mapping[str, Counts] = MappingProxyType({})
 
 
 def table_arn(region: str, account_id: str, name: str) -> str:
-    """The table's ARN."""
+    """Return the table's ARN."""
     return f"arn:aws:dynamodb:{region}:{account_id}:table/{name}"
 
 
@@ -43,8 +43,10 @@ def describe(
     status: str = "",
     indexes: Mapping[str, Counts] = NO_COUNTS,
 ) -> dict[str, Any]:
-    """The TableDescription. `size` is in DynamoDB's bytes, and `now` in seconds since the epoch. `status` overrides the
-    table's own for a change that has just begun. Index counts are keyed by index name.
+    """Return the TableDescription.
+
+    `size` is in DynamoDB's bytes, and `now` in seconds since the epoch. `status` overrides the table's own for a change
+    that has just begun. Index counts are keyed by index name.
     """
     arn = table_arn(region, account_id, table.name)
     description: dict[str, Any] = {
@@ -71,7 +73,11 @@ def describe(
 
 
 def _status(table: Table) -> str:
-    """A table whose region is leaving is deleted only after the other regions have been notified."""
+    """Return the TableStatus, which also reflects the changes of a global table.
+
+    A table whose region is leaving shows DELETING, although it is deleted only after the other regions have been
+    notified. A strongly consistent table shows UPDATING while its cross-region log (`journal`) is starting or ending.
+    """
     own = replica_of(table, table.region) if table.region else None
     if own is not None and own.state in ("DELETING", "REMOVED"):
         return "DELETING"
@@ -80,13 +86,13 @@ def _status(table: Table) -> str:
 
 
 def describe_deleted(table: Table, region: str, account_id: str, now: float, items: int, size: int) -> dict[str, Any]:
-    """The TableDescription of DeleteTable's response, in which DynamoDB leaves the schema out."""
+    """Return the TableDescription of DeleteTable's response, in which DynamoDB leaves the schema out."""
     description = describe(table, region, account_id, now, items=items, size=size, status="DELETING")
     return {member: value for member, value in description.items() if member not in _OMITTED_WHEN_DELETED}
 
 
 def describe_created(table: Table, region: str, account_id: str, now: float) -> dict[str, Any]:
-    """The TableDescription of CreateTable's response. It has a WarmThroughput only where the request had one."""
+    """Return the TableDescription of CreateTable's response, with a WarmThroughput only where the request had one."""
     table = table.with_derived(msgspec.structs.replace(index, status="CREATING") for index in table.derived_indexes)
     description = describe(msgspec.structs.replace(table, status="CREATING"), region, account_id, now)
     _show_requested_warmth(table, description)
@@ -103,7 +109,7 @@ def _show_requested_warmth(created: Table | Index, shown: dict[str, Any]) -> Non
 
 
 def _billing(table: Table) -> dict[str, Any]:
-    """Tables that were never on demand have no summary, as on DynamoDB."""
+    """Return the BillingModeSummary member. As on DynamoDB, a table that was never on demand has none."""
     if table.billing == "PROVISIONED" and not table.on_demand_since:
         return {}
     summary: dict[str, Any] = {"BillingMode": table.billing}
@@ -113,7 +119,7 @@ def _billing(table: Table) -> dict[str, Any]:
 
 
 def _optional(table: Table, arn: str) -> dict[str, Any]:
-    """The members that appear only if they were set."""
+    """Return the members that appear only if they were set."""
     shown: dict[str, Any] = {}
     if table.table_class:
         shown["TableClassSummary"] = {"TableClass": table.table_class}
@@ -123,7 +129,8 @@ def _optional(table: Table, arn: str) -> dict[str, Any]:
         shown |= parts.on_demand_throughput(table.on_demand_read, table.on_demand_write)
     if table.sse_key:
         shown["SSEDescription"] = {"Status": "ENABLED", "SSEType": "KMS", "KMSMasterKeyArn": table.sse_key}
-        if (keys := table.encryption) and table.region in table.replica_keys:  # auto-admin resolves this key later
+        keys = table.encryption
+        if keys and table.region in table.replica_keys:  # auto-admin resolves this key later
             is_settled = keys.chosen == table.sse_key
             shown["SSEDescription"] |= {"KMSMasterKeyArn": keys.master} if is_settled else {"Status": "UPDATING"}
     if table.stream is not None:

@@ -1,4 +1,7 @@
-"""Tags of tables, in DynamoDB's words: DDB-TABLE-105 to 110 and 372. All checks raise ValidationException."""
+"""Validates and lists the tags of tables. All checks raise ValidationException.
+
+Messages follow recorded DynamoDB responses (DDB-TABLE-105 to 110 and 372).
+"""
 
 from __future__ import annotations
 
@@ -19,10 +22,11 @@ SIGNS: Final = frozenset("+-=._:/@")
 
 
 def tags_of(tags: Sequence[dict[str, str]]) -> dict[str, str]:
-    """A request's tags by key."""
+    """Validate a request's tags, and return their values by key."""
     found: dict[str, str] = {}
     for tag in tags:
-        key, value = check_key(tag.get("Key")), tag.get("Value")
+        key = check_key(tag.get("Key"))
+        value = tag.get("Value")
         if value is None or len(value) > VALUE_LENGTH_MAX or not _is_plain(value):
             raise validation(f"The Tag Value provided is invalid, Value: {_shown(value)}")
         if key in found:
@@ -32,7 +36,7 @@ def tags_of(tags: Sequence[dict[str, str]]) -> dict[str, str]:
 
 
 def keys_of(keys: Iterable[str]) -> set[str]:
-    """The keys of the tags to remove, at most as many as a table can have."""
+    """Validate and return the keys of the tags to remove, at most as many as a table can have."""
     found = {check_key(key) for key in keys}
     if len(found) > TAGS_MAX:
         raise _too_many()
@@ -59,11 +63,12 @@ def check_set(tags: dict[str, str]) -> dict[str, str]:
 
 
 def as_listed(tags: dict[str, str]) -> list[dict[str, Any]]:
-    """The tags as ListTagsOfResource shows them, in the order of their keys."""
+    """Return the tags as ListTagsOfResource shows them, in the order of their keys."""
     return [{"Key": key, "Value": tags[key]} for key in sorted(tags)]
 
 
 def _is_plain(text: str) -> bool:
+    """Return whether the text has only `SIGNS` and Unicode letters (L), numbers (N) and separators (Z)."""
     return all(sign in SIGNS or category(sign)[0] in "LNZ" for sign in text)
 
 

@@ -1,6 +1,6 @@
-"""Which changes one UpdateTable request may combine. Most must be the only change, and the class changes rarely.
+"""Checks which changes one UpdateTable request may combine, and how often the table class may change.
 
-Texts and their order: as DynamoDB answered in October 2026, see DDB-TABLE-174, 224, 359, 382, 433 and 449 in the
+Messages and their order: as DynamoDB answered in October 2026, see DDB-TABLE-174, 224, 359, 382, 433 and 449 in the
 findings of AWS's controller for Kubernetes (aws-controllers-k8s/dynamodb-controller, docs/api-quirks).
 """
 
@@ -31,6 +31,7 @@ CHANGES: Final = (
     "TableClass",
 )
 NONE_IF_EMPTY: Final = (*INDEX_UPDATES, "ReplicaUpdates", "OnDemandThroughput", "WarmThroughput")
+"""Members that ask for no change if they are empty."""
 
 ALONE: Final = {
     "ReplicaUpdates": "Replica modification must be the only operation in the request",
@@ -47,7 +48,7 @@ OCCUPYING: Final = ("BillingMode", "ProvisionedThroughput", "StreamSpecification
 
 
 def check_changes(body: dict[str, Any]) -> None:
-    """Raises ValidationException if the request changes nothing, or combines changes that need separate requests."""
+    """Refuse a request that changes nothing, or combines changes that need separate requests. Raises ApiError."""
     wanted = changes_in(body)
     if not wanted:
         raise validation(
@@ -64,17 +65,17 @@ def check_changes(body: dict[str, Any]) -> None:
 
 
 def changes_in(body: Mapping[str, Any]) -> set[str]:
-    """The members of `CHANGES` that the request has."""
+    """Return the members of `CHANGES` that the request has."""
     return {member for member in CHANGES if _asks(body, member)}
 
 
 def creates_or_deletes(body: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """The request's updates that create or delete an index, of either kind."""
+    """Return the request's updates that create or delete an index, of either kind."""
     return [update for member in INDEX_UPDATES for update in body.get(member) or () if "Update" not in update]
 
 
 def occupies_table(body: Mapping[str, Any]) -> bool:
-    """Whether the response shows the table as UPDATING. Other changes show only in the affected part."""
+    """Return whether the response shows the table as UPDATING. Other changes show only in the affected part."""
     return any(body.get(member) for member in OCCUPYING) or bool(creates_or_deletes(body))
 
 
@@ -84,10 +85,12 @@ def _asks(body: Mapping[str, Any], member: str) -> bool:
 
 
 def _check_together(wanted: set[str], body: dict[str, Any]) -> None:
+    """Refuse a combination of changes that DynamoDB does not allow."""
     updates: list[dict[str, Any]] = body.get("GlobalSecondaryIndexUpdates") or []
-    for verb in ("Create", "Delete") if wanted == {"GlobalSecondaryIndexUpdates", "WarmThroughput"} else ():
-        if any(verb in update for update in updates):
-            raise _invalid(f"{verb} global secondary index cannot be specified when updating WarmThroughput")
+    if wanted == {"GlobalSecondaryIndexUpdates", "WarmThroughput"}:
+        for verb in ("Create", "Delete"):
+            if any(verb in update for update in updates):
+                raise _invalid(f"{verb} global secondary index cannot be specified when updating WarmThroughput")
     for member, text in ALONE.items():
         if member in wanted:
             raise _invalid(text)
@@ -107,7 +110,7 @@ def _invalid(text: str) -> ApiError:
 
 
 def with_class(table: Table, wanted: str, now: float) -> Table:
-    """The class may change twice in 30 days. Naming the current class does not count."""
+    """Return the table with this class, which may change twice in 30 days. Naming the current one does not count."""
     if wanted == (table.table_class or "STANDARD"):
         return msgspec.structs.replace(table, table_class=wanted)
     if table.table_class_changed_before and is_recent(table.table_class_changed_before, now, CLASS_CHANGES_WINDOW_S):

@@ -1,6 +1,8 @@
-"""The rules that only vector indexes have. All checks raise ValidationException.
+"""Validates the vector indexes of CreateTable and UpdateTable requests. All checks raise ValidationException.
 
-Texts: as AWS's fidelity tests, its agent toolkit and ExtendDB's records have them. That of duplicates is our own.
+An `element` is one index as the request defines it. `index_checks.py` has the rules that all indexes share.
+
+Messages follow AWS's fidelity tests, its agent toolkit and ExtendDB's records. The one for duplicates is our own.
 """
 
 from __future__ import annotations
@@ -19,7 +21,7 @@ SCHEMA_ELEMENTS_MAX: Final = {"HASH": 1, "INLINE_FILTER": 18}
 
 
 def schema_names(element: Mapping[str, Any]) -> list[str]:
-    """The attributes of a requested index's SearchSchema."""
+    """Return the attributes of a requested index's SearchSchema."""
     return [each["AttributeName"] for each in element.get("SearchSchema") or ()]
 
 
@@ -34,13 +36,16 @@ def check_space(element: Mapping[str, Any]) -> None:
                 f"{INVALID}Value '{kinds[kind]}' at 'SearchSchema' failed to satisfy constraint: Member must have "
                 f"{kind} count less than or equal to {limit}"
             )
-    if twice := next((name for name, count in Counter(schema_names(element)).items() if count > 1), None):
+    name_counts = Counter(schema_names(element))
+    twice = next((name for name, count in name_counts.items() if count > 1), None)
+    if twice:
         raise validation(f"{INVALID}Duplicate attribute in SearchSchema: {twice}")
 
 
 def check_definitions(element: Mapping[str, Any], defined: Collection[str]) -> None:
-    """The request itself must define every attribute of the SearchSchema, and must not define the vector."""
-    if (attribute := element["VectorAttribute"]["AttributeName"]) in defined:
+    """Check that the request's own AttributeDefinitions (`defined`) cover the SearchSchema, but not the vector."""
+    attribute = element["VectorAttribute"]["AttributeName"]
+    if attribute in defined:
         raise validation(
             f"{INVALID}Conflicting attribute definition for '{attribute}'. An attribute cannot be defined in "
             "AttributeDefinitions when used as a VectorAttribute."
@@ -50,13 +55,14 @@ def check_definitions(element: Mapping[str, Any], defined: Collection[str]) -> N
 
 
 def check_vector_table(table: Table) -> None:
-    """What holds for a table with vector indexes, however it was made or changed."""
+    """Check the billing mode of a new or changed table with vector indexes, and their number and dimensions."""
     if table.vector_indexes and table.billing != "PAY_PER_REQUEST":
         raise validation(f"{INVALID}Vector indexes are only supported for PAY_PER_REQUEST tables")
     if len(table.vector_indexes) > VECTOR_INDEXES_MAX:
         raise validation(f"{INVALID}VectorIndex count exceeds the per-table limit of {VECTOR_INDEXES_MAX}")
     dimensions: dict[str, int] = {}
-    for space in (index.vector for index in table.vector_indexes if index.vector):
+    spaces = [index.vector for index in table.vector_indexes if index.vector]
+    for space in spaces:
         if dimensions.setdefault(space.attribute, space.dimensions) != space.dimensions:
             raise validation(
                 f"{INVALID}Conflicting attribute definition for '{space.attribute}'. All VectorIndexes on the same "

@@ -1,6 +1,8 @@
-"""WarmThroughput of tables and indexes. It rises on request and with capacity, and never falls.
+"""Validates and applies WarmThroughput: the rate that a table or global index can serve without scaling first.
 
-Rules and texts: DDB-TABLE-039, 061, 128, 134 and 155. Checks raise ValidationException.
+It rises on request and with provisioned capacity, and never falls. An `index` of None stands for the table itself.
+
+Recorded DynamoDB responses: DDB-TABLE-039, 061, 128, 134 and 155. Checks raise ValidationException.
 """
 
 from __future__ import annotations
@@ -27,9 +29,10 @@ _Warm = TypeVar("_Warm", Table, Index)
 
 
 def check_first(wanted: Mapping[str, int], table: Table, index: Index | None = None) -> None:
-    """A new table's or index's warm throughput must not be below its default."""
+    """Check that the warm throughput of a new table or index is within bounds, and not below its default."""
     check_throughput_bounds(wanted, _CAPACITY)
-    for member, place in _too_low(wanted, table, index):
+    if too_low := _too_low(wanted, table, index):
+        member, place = too_low[0]
         floor = f"initial throughput for OnDemand. See: {GUIDE}"
         if table.billing != "PAY_PER_REQUEST":
             floor = f"{_CAPACITY[member]} of ProvisionedThroughput"
@@ -39,11 +42,13 @@ def check_first(wanted: Mapping[str, int], table: Table, index: Index | None = N
 def with_requested_units(owner: _Warm, table: Table, request: Mapping[str, Any]) -> _Warm:
     """Return `table`, or one of its indexes, with the request's OnDemandThroughput and WarmThroughput."""
     index = owner if isinstance(owner, Index) else None
-    ceilings, warm = request.get("OnDemandThroughput") or {}, request.get("WarmThroughput") or {}
+    ceilings = request.get("OnDemandThroughput") or {}
+    warm = request.get("WarmThroughput") or {}
     provisioned = "" if table.billing == "PAY_PER_REQUEST" else "the table BillingMode is PROVISIONED"
     check_on_demand_ceilings(ceilings, provisioned=provisioned, lowest=-1, index=index.name if index else "")
     check_throughput_bounds(warm, _CAPACITY)
-    for member, place in _too_low(warm, table, index):
+    if too_low := _too_low(warm, table, index):
+        member, place = too_low[0]
         raise validation(
             f"{INVALID}Requested {member} for WarmThroughput for {place} is lower than current WarmThroughput, "
             "decreasing WarmThroughput is not supported"
@@ -58,6 +63,7 @@ def with_requested_units(owner: _Warm, table: Table, request: Mapping[str, Any])
 
 
 def _too_low(wanted: Mapping[str, int], table: Table, index: Index | None) -> list[tuple[str, str]]:
+    """Return each requested member that is below the present value, with what messages call the table or index."""
     place = "table" if index is None else f"index {index.name}"
     floors = zip(_CAPACITY, warm_units(table, index), strict=True)
     return [(member, place) for member, floor in floors if wanted.get(member, floor) < floor]
@@ -73,7 +79,7 @@ def show_warming(description: dict[str, Any], table: Table, topology: Topology) 
 
 
 def with_warmth(before: Table, after: Table) -> Table:
-    """The changed table, with its own and its indexes' warm throughput at least as high as before."""
+    """Return the changed table, with its own and its indexes' warm throughput at least as high as before."""
     known = {index.name: warm_units(before, index) for index in before.global_indexes}
     indexes = tuple(
         _kept(index, known.get(index.name, (0, 0)), warm_units(after, index)) for index in after.global_indexes
@@ -82,7 +88,9 @@ def with_warmth(before: Table, after: Table) -> Table:
 
 
 def _kept(changed: _Warm, before: tuple[int, int], after: tuple[int, int]) -> _Warm:
+    """Return the table or index with the higher of its (read, write) warm units before and after a change."""
     if after[0] >= before[0] and after[1] >= before[1]:
         return changed
-    read, write = max(before[0], after[0]), max(before[1], after[1])
+    read = max(before[0], after[0])
+    write = max(before[1], after[1])
     return msgspec.structs.replace(changed, warm_read=read, warm_write=write)
