@@ -18,20 +18,26 @@ class Arns:
     """
 
     def __init__(self, region: str, account_id: str, topology: Topology | None = None) -> None:
-        self.region, self.account_id, self._topology = region, account_id, topology
+        self.region = region
+        self.account_id = account_id
+        self._topology = topology
         self.records = topology.records if topology else {}
         self._prefix = f"arn:aws:dynamodb:{region}:{account_id}:table/"
 
     def table_named(self, name: str) -> Table | None:
+        """Return the table with this name or ARN, or None if it is unknown."""
         return self._topology.table_named(table_name(name)) if self._topology else None
 
     def table(self, name: str) -> str:
+        """Return the canonical ARN for a table's name or ARN."""
         return self._prefix + table_name(name)
 
     def index(self, name: str, index: str | None) -> str:
+        """Return the ARN of an index of the named table, or the table's own ARN without an index."""
         return f"{self.table(name)}/index/{index}" if index else self.table(name)
 
     def stream(self, arn: str) -> str:
+        """Return the canonical spelling of a stream's ARN."""
         return f"{self.table(arn)}/stream/{stream_label(arn)}"
 
 
@@ -41,7 +47,7 @@ _ARN = re.compile(
 
 
 def parse_stream_arn(arn: str) -> tuple[str, ...]:
-    """Region, account, table name and label. Raises `ValidationException` for an invalid stream ARN."""
+    """Return the region, account, table name and label. Raises `ValidationException` for an invalid stream ARN."""
     parts = _ARN.fullmatch(arn)
     if parts is None:
         raise validation("Invalid StreamArn")

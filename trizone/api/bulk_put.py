@@ -24,7 +24,7 @@ class BulkWrite(msgspec.Struct):
 
 
 def put_of(table: Table, raw: object) -> BulkWrite:
-    """The put of an item in DynamoDB JSON. Raises ApiError as PutItem would."""
+    """Validate an item in DynamoDB JSON, and return the write that stores it. Raises ApiError as PutItem would."""
     item = canonical_item(raw)
     size = item_size(item)
     validate_item_key(table, item)

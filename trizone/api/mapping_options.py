@@ -1,4 +1,8 @@
-"""Translates between Lambda's members and a mapping, and checks what shapes cannot. All checks raise ApiError."""
+"""Converts between the JSON of Lambda's API and a stored `EventSourceMapping`.
+
+An event source mapping delivers the records of a table's stream to a function. Requests have already been validated
+against the service model; the checks here are those that the model cannot express. They all raise ApiError.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,7 @@ Body: TypeAlias = dict[str, Any]
 FILTERS_MAX: Final = 10
 """Lambda's quota is 5, and 10 on request."""
 RECORD_AGE_MIN_S: Final = 60
+_UUID_LENGTH: Final = 36
 
 _FIELDS: Final = {
     "BatchSize": "batch_size",
@@ -28,6 +33,7 @@ _FIELDS: Final = {
     "BisectBatchOnFunctionError": "bisect",
     "TumblingWindowInSeconds": "tumbling_window_s",
 }
+"""The field of `EventSourceMapping` for each JSON member that needs no conversion."""
 _FUNCTION = re.compile(
     r"(?:arn:aws:lambda:)?(?:(?P<region>[a-z][a-z0-9-]*):(?=\d{12}:|function:.))?(?:(?P<account>\d{12}):)?"
     r"(?:function:)?(?P<name>[\w-][\w.-]*(?::(?:\$LATEST(?:\.PUBLISHED)?|[\w-]+))?)",
@@ -38,7 +44,7 @@ _NOT_SENT: Final = "User action. Trizone sends nothing to the failure destinatio
 
 
 def function_arn(name: str, arns: Arns) -> str:
-    """The one spelling of a function's name, partial ARN or ARN, with its version or alias."""
+    """Return the canonical ARN for a function's name, partial ARN or ARN, keeping its version or alias."""
     parts = _FUNCTION.fullmatch(name)
     if parts is None or re.match(r"function:[^$]", parts["name"]):  # a server would take that for a partial ARN
         raise invalid_parameter("FunctionName must be a function's name or ARN, optionally with a version or alias.")
@@ -49,23 +55,25 @@ def function_arn(name: str, arns: Arns) -> str:
 
 
 def mapping_arn(uuid: str, arns: Arns) -> str:
-    """A mapping's ARN."""
+    """Return a mapping's ARN."""
     return f"arn:aws:lambda:{arns.region}:{arns.account_id}:event-source-mapping:{uuid}"
 
 
 def named_uuid(body: Body, arns: Arns) -> str:
-    """The UUID of the mapping that a request is about."""
+    """Return the UUID of the mapping that a request names, either directly or by the ARN in its Resource."""
     if "UUID" in body:
         return str(body["UUID"])
-    if not body["Resource"].startswith(prefix := mapping_arn("", arns)) or len(body["Resource"]) != len(prefix) + 36:
+    arn = body["Resource"]
+    prefix = mapping_arn("", arns)
+    if not arn.startswith(prefix) or len(arn) != len(prefix) + _UUID_LENGTH:
         raise resource_not_found(
             "The Resource must be the ARN of an event source mapping; Trizone stores no functions."
         )
-    return str(body["Resource"].removeprefix(prefix))
+    return str(arn.removeprefix(prefix))
 
 
 def source_arn(body: Body) -> str:
-    """The ARN of the stream that a new mapping reads."""
+    """Validate and return the ARN of the stream that a new mapping reads."""
     try:
         parse_stream_arn(body.get("EventSourceArn", ""))
     except ApiError:
@@ -76,7 +84,7 @@ def source_arn(body: Body) -> str:
 
 
 def new_mapping(body: Body, uuid: str, arns: Arns) -> EventSourceMapping:
-    """The mapping that CreateEventSourceMapping asks for."""
+    """Build the mapping that a CreateEventSourceMapping request asks for."""
     stream = source_arn(body)
     if "StartingPosition" not in body:
         raise invalid_parameter("StartingPosition is required for a DynamoDB stream: TRIM_HORIZON or LATEST.")
@@ -89,7 +97,7 @@ def new_mapping(body: Body, uuid: str, arns: Arns) -> EventSourceMapping:
 
 
 def with_options(mapping: EventSourceMapping, body: Body, arns: Arns) -> EventSourceMapping:
-    """The mapping with the options that the request has."""
+    """Return the mapping with the request's options applied. Options that it omits keep their values."""
     fields = {field: body[member] for member, field in (_FIELDS | {"Enabled": "enabled"}).items() if member in body}
     if "FunctionName" in body:
         fields["function_arn"] = function_arn(body["FunctionName"], arns)
@@ -100,7 +108,8 @@ def with_options(mapping: EventSourceMapping, body: Body, arns: Arns) -> EventSo
     if "FilterCriteria" in body:
         fields["filters"] = _filters(body["FilterCriteria"].get("Filters", ()))
     if "DestinationConfig" in body:
-        fields["on_failure"] = destination = body["DestinationConfig"].get("OnFailure", {}).get("Destination", "")
+        destination = body["DestinationConfig"].get("OnFailure", {}).get("Destination", "")
+        fields["on_failure"] = destination
         if destination and not _DESTINATION.fullmatch(destination):
             raise invalid_parameter(
                 "The Destination of OnFailure must name an SQS queue, an SNS topic, an S3 bucket or Kafka."
@@ -114,7 +123,7 @@ def with_options(mapping: EventSourceMapping, body: Body, arns: Arns) -> EventSo
 
 
 def with_tags(mapping: EventSourceMapping, added: dict[str, str], removed: tuple[str, ...] = ()) -> EventSourceMapping:
-    """The rules for tags are those of tables."""
+    """Return the mapping with tags added and removed. The rules for the tags of tables apply."""
     kept = {key: value for key, value in mapping.tags if key not in removed} | added
     try:
         tags.tags_of([{"Key": key, "Value": value} for key, value in kept.items()])
@@ -124,7 +133,10 @@ def with_tags(mapping: EventSourceMapping, added: dict[str, str], removed: tuple
 
 
 def shown(mapping: EventSourceMapping, arns: Arns, result: str, state: str = "") -> Body:
-    """Lambda's EventSourceMappingConfiguration. Changes apply at once, so only their answers have another `state`."""
+    """Return the mapping as Lambda's EventSourceMappingConfiguration, with `result` as its LastProcessingResult.
+
+    `state` overrides Enabled or Disabled. Changes apply at once, so only the response to a change needs it.
+    """
     members = {
         "UUID": mapping.uuid,
         "EventSourceMappingArn": mapping_arn(mapping.uuid, arns),
@@ -146,6 +158,7 @@ def shown(mapping: EventSourceMapping, arns: Arns, result: str, state: str = "")
 
 
 def _filters(filters: list[Body]) -> tuple[str, ...]:
+    """Validate the filters of a FilterCriteria, and return their patterns."""
     if len(filters) > FILTERS_MAX:
         raise invalid_parameter(f"FilterCriteria may have at most {FILTERS_MAX} filters.")
     patterns = tuple(each["Pattern"] for each in filters)

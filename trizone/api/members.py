@@ -1,4 +1,4 @@
-"""Lists the items that a request reads or writes, so that a fault can affect some of them."""
+"""Lists the items that a request reads or writes, so that an injected fault can affect only some of them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from trizone.dynamo.values import AttributeValue
 
 
 class RequestMember(NamedTuple):
-    """A request, or one member of a batch or transaction. `attributes` include as much of the key as it names."""
+    """One access to a table: a whole request, or one entry of a batch or transaction.
+
+    `attributes` include as much of the item's key as the request names.
+    """
 
     table: str
     attributes: Mapping[str, AttributeValue]
@@ -21,23 +24,23 @@ class RequestMember(NamedTuple):
 
 
 Members: TypeAlias = Callable[[str, dict[str, Any]], list[RequestMember]]
-"""From an operation's name and a request that has been planned without an error. The members are in order."""
+"""A function that lists a request's members in order, given the operation's name and a fully validated request."""
 
 
 def one_item(operation: str, body: dict[str, Any]) -> list[RequestMember]:
-    """Of GetItem, PutItem, UpdateItem and DeleteItem."""
+    """Return the single member of a GetItem, PutItem, UpdateItem or DeleteItem request."""
     return [_item(body["TableName"], body, writes=operation != "GetItem")]
 
 
 def row_range(operation: str, body: dict[str, Any]) -> list[RequestMember]:
-    """Of Query, Scan and SearchVectors."""
+    """Return the single member of a Query, Scan or SearchVectors request, with the key attributes that it fixes."""
     compiled = compile_request(operation, body)
     key = dict(equalities(compiled.key_condition, compiled.values))
     return [RequestMember(table_name(body["TableName"]), key, index_name=body.get("IndexName", ""))]
 
 
 def batch_items(operation: str, body: dict[str, Any]) -> list[RequestMember]:
-    """Of BatchGetItem and BatchWriteItem."""
+    """Return a member for each key of a BatchGetItem request, or for each write of a BatchWriteItem request."""
     parts = body["RequestItems"].items()
     if operation == "BatchGetItem":
         return [RequestMember(table_name(name), key) for name, part in parts for key in part["Keys"]]
@@ -49,7 +52,7 @@ def batch_items(operation: str, body: dict[str, Any]) -> list[RequestMember]:
 
 
 def transaction_items(operation: str, body: dict[str, Any]) -> list[RequestMember]:
-    """Of TransactGetItems and TransactWriteItems."""
+    """Return a member for each action of a TransactGetItems or TransactWriteItems request."""
     actions = (action for each in body["TransactItems"] for action in each.values())
     return [_item(each["TableName"], each, writes=operation != "TransactGetItems") for each in actions]
 
@@ -61,7 +64,7 @@ def _item(table: str, request: dict[str, Any], *, writes: bool) -> RequestMember
 def equalities(
     condition: tree.Condition | None, values: Sequence[AttributeValue]
 ) -> Iterator[tuple[str, AttributeValue]]:
-    """The attributes that the condition requires to have one value, with that value."""
+    """Yield the name and value of each attribute that the condition requires to equal one value."""
     waiting = [condition]
     while waiting:
         node = waiting.pop()

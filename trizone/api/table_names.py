@@ -4,7 +4,7 @@ from __future__ import annotations
 
 
 def table_name(name: str) -> str:
-    """The name in a table's name or ARN (arn:aws:dynamodb:REGION:ACCOUNT:table/NAME)."""
+    """Return the plain name for a table's name or ARN (arn:aws:dynamodb:REGION:ACCOUNT:table/NAME)."""
     if name.startswith("arn:"):
         return name.partition(":table/")[2].partition("/")[0]
     return name

@@ -1,1 +1,1 @@
-"""Auto scaling: the operations of Application Auto Scaling, and DynamoDB's own for global tables."""
+"""Builds the names and ARNs of Application Auto Scaling, and validates its targets, policies and scheduled actions."""

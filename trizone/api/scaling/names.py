@@ -1,4 +1,7 @@
-"""How Application Auto Scaling names its operations, and the tables and indexes that it scales."""
+"""Builds the names and ARNs that Application Auto Scaling uses for its operations, targets and policies.
+
+A *dimension* is what one scalable target adjusts: the read or write capacity of a table or of one of its indexes.
+"""
 
 from __future__ import annotations
 
@@ -19,37 +22,37 @@ ROLE: Final = "AWSServiceRoleForApplicationAutoScaling_DynamoDBTable"
 
 
 def resource_id(table: str, dimension: ScalingDimension) -> str:
-    """The ResourceId."""
+    """Return the ResourceId of the dimension's table or index."""
     return f"table/{table}/index/{dimension.index}" if dimension.index else f"table/{table}"
 
 
 def dimension_name(dimension: ScalingDimension) -> str:
-    """The ScalableDimension."""
+    """Return the ScalableDimension, such as "dynamodb:table:ReadCapacityUnits"."""
     return f"{NAMESPACE}:{'index' if dimension.index else 'table'}:{dimension.direction}CapacityUnits"
 
 
 def condition_values(namespace: str, dimension: str) -> dict[str, str]:
-    """The condition keys of a request that names a target."""
+    """Return the values of IAM condition keys for a request that names a target."""
     return {f"{PREFIX}service-namespace": namespace, f"{PREFIX}scalable-dimension": dimension}
 
 
 def metric_name(dimension: ScalingDimension) -> str:
-    """The PredefinedMetricType."""
+    """Return the dimension's PredefinedMetricType."""
     return f"DynamoDB{dimension.direction}CapacityUtilization"
 
 
 def derived_id(*parts: object) -> UUID:
-    """An id that depends only on `parts`, so it needs no storage."""
+    """Return an id that depends only on `parts`, so it needs no storage."""
     return UUID(bytes=blake2b(repr(parts).encode(), digest_size=16).digest())
 
 
 def target_arn(region: str, account_id: str, resource: str, dimension: str) -> str:
-    """The ScalableTargetARN for a ResourceId and a ScalableDimension."""
+    """Return the ScalableTargetARN for a ResourceId and a ScalableDimension."""
     return f"arn:aws:{SERVICE}:{region}:{account_id}:scalable-target/{derived_id(resource, dimension).hex}"
 
 
 def policy_arn(region: str, account_id: str, resource: str, dimension: str, name: str) -> str:
-    """The PolicyARN."""
+    """Return the PolicyARN of a target's scaling policy."""
     return (
         f"arn:aws:autoscaling:{region}:{account_id}:scalingPolicy:"
         f"{derived_id(resource, dimension)}:resource/{NAMESPACE}/{resource}:policyName/{name}"
@@ -57,5 +60,5 @@ def policy_arn(region: str, account_id: str, resource: str, dimension: str, name
 
 
 def role_arn(account_id: str) -> str:
-    """The service-linked role, which AWS shows whichever role a request named."""
+    """Return the ARN of the service-linked role, which AWS shows whichever role a request named."""
     return f"arn:aws:iam::{account_id}:role/aws-service-role/{NAMESPACE}.{SERVICE}.amazonaws.com/{ROLE}"

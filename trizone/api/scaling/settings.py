@@ -1,4 +1,7 @@
-"""Checks and converts the bounds, policies and scheduled actions of scalable targets. Checks raise ApiError."""
+"""Validates and applies changes to auto scaling's bounds, policies and scheduled actions. Checks raise ApiError.
+
+A *scalable target* holds these settings for one *dimension*: the read or write capacity of a table or index.
+"""
 
 from __future__ import annotations
 
@@ -15,18 +18,22 @@ from trizone.dynamo.scaling import find_target
 from trizone.dynamo.table import ScalableTarget, ScalingDimension, ScalingPolicy, ScheduledAction, Table
 
 CONFIGURATION: Final = "TargetTrackingScalingPolicyConfiguration"
-UTILIZATION_MIN, UTILIZATION_MAX = 10.0, 90.0
+UTILIZATION_MIN = 10.0
+UTILIZATION_MAX = 90.0
 ACTIONS_MAX: Final = 200
-"""For each target: AWS's quota."""
+"""AWS's quota of scheduled actions for each target."""
 
 
 def bounded_target(
     table: Table, dimension: ScalingDimension, minimum: int | None, maximum: int | None, now: float
 ) -> ScalableTarget:
-    """The dimension's new or existing target with these bounds. None keeps an existing bound."""
+    """Return the dimension's new or existing target with these bounds. None keeps an existing bound."""
     known = find_target(table, dimension)
     if known is not None:
-        minimum, maximum = known.minimum if minimum is None else minimum, known.maximum if maximum is None else maximum
+        if minimum is None:
+            minimum = known.minimum
+        if maximum is None:
+            maximum = known.maximum
     elif table.billing != "PROVISIONED":
         raise validation("Validation failed for scalable target. Reason: PAY_PER_REQUEST table mode is not scalable.")
     if minimum is None or maximum is None:
@@ -40,14 +47,15 @@ def bounded_target(
 
 
 def with_policy(target: ScalableTarget, name: str, configuration: Mapping[str, Any], now: float) -> ScalableTarget:
-    """The target with this policy in place of any other."""
+    """Return the target with this policy in place of any other."""
     utilization = float(configuration["TargetValue"])
     if not UTILIZATION_MIN <= utilization <= UTILIZATION_MAX:
         raise validation(
             f"For predefined metric type {metric_name(target.dimension)}, target value must be between "
             f"'{UTILIZATION_MIN}' and '{UTILIZATION_MAX}', but was '{utilization}'."
         )
-    scale_out, scale_in = configuration.get("ScaleOutCooldown"), configuration.get("ScaleInCooldown")
+    scale_out = configuration.get("ScaleOutCooldown")
+    scale_in = configuration.get("ScaleInCooldown")
     if min(scale_out or 0, scale_in or 0) < 0:
         raise validation("A cooldown cannot be negative")
     created = target.policy.created if target.policy and target.policy.name == name else now
@@ -56,7 +64,10 @@ def with_policy(target: ScalableTarget, name: str, configuration: Mapping[str, A
 
 
 def with_action(target: ScalableTarget, body: Mapping[str, Any], now: float) -> ScalableTarget:
-    """The target after a PutScheduledAction request. An update keeps what it omits, but for the start and end times."""
+    """Return the target after a PutScheduledAction request.
+
+    An update keeps the members that it omits, except for the start and end times.
+    """
     name = body["ScheduledActionName"]
     actions = {each.name: each for each in target.actions}
     old = actions.get(name) or ScheduledAction(name, "", now)
@@ -69,9 +80,10 @@ def with_action(target: ScalableTarget, body: Mapping[str, Any], now: float) -> 
     }
     action = replace(old, minimum=bounds.get("MinCapacity"), maximum=bounds.get("MaxCapacity"), **timing)
     _check_action(action)
-    if not old.due or replace(old, **timing) != old:
+    if not old.due or replace(old, **timing) != old:  # no run is scheduled, or the timing has changed
         action = replace(action, due=first_run(action, now))
-    if len(actions := actions | {name: action}) > ACTIONS_MAX:
+    actions[name] = action
+    if len(actions) > ACTIONS_MAX:
         raise limit_exceeded(f"A scalable target can have at most {ACTIONS_MAX} scheduled actions")
     return replace(target, actions=tuple(actions.values()))
 
@@ -98,7 +110,7 @@ def _check_bounds(minimum: int, maximum: int) -> None:
 
 
 def describe_configuration(policy: ScalingPolicy) -> dict[str, Any]:
-    """The TargetTrackingScalingPolicyConfiguration, without the metric and the members that were never set."""
+    """Return the TargetTrackingScalingPolicyConfiguration, without the metric and the members that were never set."""
     members = {
         "TargetValue": policy.utilization,
         "ScaleOutCooldown": policy.scale_out_cooldown,

@@ -1,4 +1,4 @@
-"""Constraint errors of `RequestItems` in BatchGetItem and BatchWriteItem.
+"""Checks the `RequestItems` of BatchGetItem and BatchWriteItem, and words the errors as DynamoDB does.
 
 DynamoDB repeats the whole map in them: BatchGetItem as JSON, BatchWriteItem as Java prints its objects. Sources: AWS's
 fidelity tests and the Parity Suite.
@@ -36,8 +36,10 @@ _JAVA_FIELDS = (
 
 
 def check_batch(operation: str, tables: dict[str, Any] | None) -> None:
-    """Raises ValidationException for RequestItems without tables, with a bad table name, or with too few or too many
-    requests for a table. The JSON types have been checked."""
+    """Check a request's RequestItems, whose JSON types are already known to be right.
+
+    Raises ValidationException if it has no tables, a bad table name, or too few or too many requests for a table.
+    """
     if tables is None:
         return
     reads = operation == "BatchGetItem"
@@ -65,6 +67,7 @@ def _failed(subject: str, constraint: str) -> ApiError:
 
 
 def _echoed(value: str, constraint: str) -> ApiError:
+    """Return an error that quotes the RequestItems, rendered as `value`."""
     return _failed(f"'{value[:ECHO_MAX]}' at 'requestItems'", constraint)
 
 
@@ -76,7 +79,7 @@ def _as_json(tables: dict[str, Any]) -> str:
 
 
 def _as_java(tables: dict[str, Any]) -> str:
-    """The writes as Java prints them. Stops at `ECHO_MAX`: the text is many times as long as the request."""
+    """Render the writes as Java prints them. Stops at `ECHO_MAX`: the text is many times as long as the request."""
     text = ""
     for piece in _pieces(tables):
         text += piece
@@ -86,6 +89,7 @@ def _as_java(tables: dict[str, Any]) -> str:
 
 
 def _pieces(tables: dict[str, Any]) -> Iterator[str]:
+    """Yield the text of `_as_java` piece by piece."""
     yield "{"
     for table_number, (name, requests) in enumerate(tables.items()):
         yield f"{', ' if table_number else ''}{name}=["
@@ -100,6 +104,7 @@ def _pieces(tables: dict[str, Any]) -> Iterator[str]:
 
 
 def _write_pieces(request: dict[str, Any], kind: str, member: str) -> Iterator[str]:
+    """Yield Java's text for a PutRequest or DeleteRequest, whose attributes are in `member`."""
     if kind not in request:
         yield "null"
         return
@@ -111,6 +116,7 @@ def _write_pieces(request: dict[str, Any], kind: str, member: str) -> Iterator[s
 
 
 def _content(content: Any) -> str:
+    """Render one field of an attribute value, without the contents of collections."""
     if isinstance(content, dict | list):
         return "..."
     return content if isinstance(content, str) else orjson.dumps(content).decode()

@@ -1,4 +1,7 @@
-"""DynamoDB's error messages for requests that fail shape validation."""
+"""Builds DynamoDB's errors for requests that break the types or constraints of the service model.
+
+DynamoDB's messages for wrong types name Java classes, which callers pass as `java`.
+"""
 
 from __future__ import annotations
 
@@ -24,21 +27,22 @@ PARAMETERIZED_TYPE = (
 
 
 def constraints_failed(errors: list[str]) -> ApiError:
-    """`ValidationException` with the first ten of these texts."""
+    """Return a `ValidationException` that lists the first `ERRORS_MAX` of these messages."""
     shown = errors[:ERRORS_MAX]
     plural = "" if len(shown) == 1 else "s"
     return validation(f"{len(shown)} validation error{plural} detected: {'; '.join(shown)}")
 
 
 def failed(value: str | None, path: str, constraint: str) -> str:
-    """The text of one failed constraint; `value` is None for a missing member."""
+    """Return the message for one failed constraint; `value` is None for a missing member."""
     if value is not None and len(value) > VALUE_TEXT_MAX:
-        value = value[: VALUE_TEXT_MAX - 1] + value[-1]  # a list still ends as one
+        value = value[: VALUE_TEXT_MAX - 1] + value[-1]  # keep a list's closing bracket
     shown = "null" if value is None else f"'{value}'"
     return f"Value {shown} at '{path}' failed to satisfy constraint: {constraint}"
 
 
 def _token(value: Any) -> str:
+    """Return the name that DynamoDB's JSON parser has for a scalar."""
     match value:
         case bool():
             return "TRUE_VALUE" if value else "FALSE_VALUE"
@@ -51,7 +55,7 @@ def _token(value: Any) -> str:
 
 
 def wrong_scalar(value: Any, java: str) -> ApiError:
-    """A value that is not of the Java type `java`, such as "String"."""
+    """Return the error for a value that is not of the Java type `java`, such as "String"."""
     if isinstance(value, list):
         return serialization(f"Unrecognized collection type class java.lang.{java}")
     if isinstance(value, dict):
@@ -62,7 +66,7 @@ def wrong_scalar(value: Any, java: str) -> ApiError:
 
 
 def wrong_collection(value: Any, java: str) -> ApiError:
-    """A value that is not the list, map or structure `java`."""
+    """Return the error for a value that is not the list, map or structure `java`."""
     if isinstance(value, dict):
         return serialization("Start of structure or map found where not expected")
     if isinstance(value, list):
@@ -71,7 +75,7 @@ def wrong_collection(value: Any, java: str) -> ApiError:
 
 
 def wrong_member(value: Any, type_: str, java: str) -> ApiError:
-    """A member of a list or map that is not the structure, list or map that it should be."""
+    """Return the error for an element of a list or map that is not the structure, list or map that it should be."""
     if type_ in ("list", "map"):
         return serialization(PARAMETERIZED_TYPE)
     if isinstance(value, list):
@@ -80,7 +84,7 @@ def wrong_member(value: Any, type_: str, java: str) -> ApiError:
 
 
 def path_of(prefix: str, member: str) -> str:
-    """A member's path in error messages."""
+    """Return a member's path in error messages."""
     lowered = member[:1].lower() + member[1:]
     return f"{prefix}.{lowered}" if prefix else lowered
 
@@ -91,7 +95,7 @@ _NAME = re.compile(rules.NAME_PATTERN)
 
 
 def check_table_name(operation: str, name: str | None) -> None:
-    """Raises for a missing or malformed TableName. This error suppresses all others."""
+    """Refuse a missing or malformed TableName. This error suppresses all others."""
     on_tables = operation in rules.TABLE_OPERATIONS
     if name is None:
         if on_tables:

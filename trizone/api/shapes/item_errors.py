@@ -1,7 +1,10 @@
-"""Constraint errors of single-item operations, Query, Scan and SearchVectors, as the current validation layer has them.
+"""Chooses and words the error for a single-item, Query, Scan or SearchVectors request that fails constraints.
 
-The shapes gather errors in the older layer's words; this module selects and rewords them. Sources: AWS's fidelity
-tests, and the Parity Suite's tableNameUnits and validation-ordering tests.
+DynamoDB has two validation layers. The *older* one lists all failed constraints with their values, and `validation.py`
+gathers messages in its words. These operations mostly pass through the *current* one, which reports fewer and words
+them differently. The special cases below follow no principle: they reproduce observed responses.
+
+Sources: AWS's fidelity tests, and the Parity Suite's tableNameUnits and validation-ordering tests.
 """
 
 from __future__ import annotations
@@ -34,13 +37,13 @@ _MEMBERS_WITH_BOUNDS = frozenset({"attributesToGet", "limit", "segment", "totalS
 
 
 def item_request_error(operation: str, body: dict[str, Any], errors: list[str]) -> ApiError:
-    """The error for a request with a bad TableName or other failed constraints, whose texts are `errors`."""
+    """Return the error for a request with a bad TableName or other failed constraints, whose texts are `errors`."""
     if (unparsable := _serialization_error(body)) is not None:
         return unparsable
     name = body.get("TableName")
     name_errors = [failed(name, "tableName", constraint) for constraint in name_constraints(name)]
     if operation == "UpdateItem" and "Key" not in body and name is not None:
-        # The older layer answers, and lists everything.
+        # The older layer answers, and lists everything. Only ReturnConsumedCapacity precedes the name.
         at = sum(_member(error) == "returnConsumedCapacity" for error in errors)
         return constraints_failed(errors[:at] + name_errors + errors[at:])
     if name == "":
@@ -51,7 +54,7 @@ def item_request_error(operation: str, body: dict[str, Any], errors: list[str]) 
 
 
 def _serialization_error(body: dict[str, Any]) -> ApiError | None:
-    """A wrong JSON type inside an attribute value: DynamoDB finds it while parsing, before any constraint."""
+    """Return the error for a wrong JSON type inside an attribute value, or None. DynamoDB reports it first."""
     for member in ("Item", "Key", "ExclusiveStartKey", "ExpressionAttributeValues"):
         try:
             canonical_item(body.get(member, {}))
@@ -62,7 +65,7 @@ def _serialization_error(body: dict[str, Any]) -> ApiError | None:
 
 
 def name_constraints(name: str | None) -> list[str]:
-    """The constraints that a TableName fails: its pattern, then its length."""
+    """Return the constraints that a TableName fails: its pattern, then its length."""
     if name is None:
         return ["Member must not be null"]
     if not name:
@@ -75,6 +78,7 @@ def name_constraints(name: str | None) -> list[str]:
 
 
 def _member_error(operation: str, body: dict[str, Any], errors: list[str]) -> ApiError:
+    """Return the error for a request whose TableName is valid, but whose other members have these `errors`."""
     members = [_member(error) for error in errors]
     if operation in ("PutItem", "DeleteItem") and len(errors) > 1:
         return constraints_failed(errors)
@@ -97,11 +101,11 @@ def _member_error(operation: str, body: dict[str, Any], errors: list[str]) -> Ap
 
 
 def _member(error: str) -> str:
-    """The path in the text of a failed constraint."""
+    """Extract the member's path from the message of a failed constraint."""
     return error.rpartition(f"'{_FAILED}")[0].rpartition(" at '")[2]
 
 
 def without_value(error: str) -> str:
-    """The text of a failed constraint as the current layer words it: no value, and the member capitalized."""
+    """Reword a failed constraint as the current layer does: without the value, and with the member capitalized."""
     member = _member(error)
     return f"Value at '{member[0].upper()}{member[1:]}'{_FAILED}{error.rpartition(_FAILED)[2]}"

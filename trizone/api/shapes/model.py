@@ -1,4 +1,4 @@
-"""The service model as the router uses it: every operation of DynamoDB and its streams, with its compiled shape."""
+"""Loads AWS's service model of DynamoDB and its streams, and provides the validator of each operation's requests."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ DYNAMODB_TARGET = "DynamoDB_20120810"
 
 @cache
 def model(package: str = __package__) -> dict[str, Any]:
-    """The package's model.json, which `tools/generate_model.py` writes."""
+    """Load the package's model.json, which `tools/generate_model.py` writes."""
     content: dict[str, Any] = orjson.loads(files(package).joinpath("model.json").read_bytes())
     return content
 
 
 @cache
 def shapes(service: str = DYNAMODB_TARGET) -> Mapping[str, OperationShape]:
-    """The operations of DynamoDB or of its streams, by name. `service` is the prefix of their X-Amz-Target."""
+    """Return a service's request validators by operation name. `service` is the prefix of their X-Amz-Target."""
     return compile_service(model()["services"][service])

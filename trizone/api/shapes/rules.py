@@ -83,7 +83,7 @@ MEMBER_ORDER: dict[str, tuple[str, ...]] = {
 
 ENUM_CONSTRAINT = "Member must satisfy enum value set"
 
-# Java's names for patterns that Python writes differently.
+# Python's equivalents of those Java patterns in the model that cannot be used as they are.
 PATTERNS: dict[str, str] = {
     r"^[a-z0-9A-Z]+[\.\-\w]*[a-z0-9A-Z]+$": "[a-z0-9A-Z][a-z0-9A-Z_.-]*[a-z0-9A-Z]",  # the original takes cubic time
     r"\p{Print}+": r"[\x20-\x7e]+",
@@ -95,4 +95,6 @@ PATTERNS: dict[str, str] = {
 # Operations on tables word a missing or short TableName differently from those on items.
 TABLE_OPERATIONS = frozenset({"CreateBackup", "CreateTable", "DeleteTable", "DescribeTable", "UpdateTable"})
 TABLE_NAME_LENGTH_MIN = 3
+
+# Operations whose TableName may be omitted.
 OPTIONAL_TABLE = frozenset({"ListBackups", "ListContributorInsights"})

@@ -1,4 +1,4 @@
-"""Constraint errors of TransactWriteItems and TransactGetItems that the service model does not describe."""
+"""Checks the constraints of TransactWriteItems and TransactGetItems that the service model does not describe."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from trizone.dynamo.errors import ApiError
 ACTION_KINDS = {"TransactWriteItems": ("Put", "Update", "Delete", "ConditionCheck"), "TransactGetItems": ("Get",)}
 
 _NO_ACTION = "TransactWriteRequest should contain Delete or Put or Update or ConditionCheck"
+# Parts of the messages that DynamoDB reports alone, in their order of precedence.
 _CHECKED_FIRST = tuple(
     f"' at '{member}' failed to satisfy constraint: Member must have length"
     for member in ("clientRequestToken", "transactItems")
@@ -19,7 +20,10 @@ _CHECKED_FIRST = tuple(
 
 
 def check_transaction(operation: str, body: dict[str, Any], errors: list[str]) -> None:
-    """Raises ValidationException if the request fails a constraint; `errors` are the model's failed constraints."""
+    """Check that each action has a kind and a valid table name.
+
+    Raises ValidationException for those failures and for `errors`, the messages of the model's failed constraints.
+    """
     if not errors and _names_are_valid(body["TransactItems"]):
         return
     for text in _CHECKED_FIRST:
@@ -40,7 +44,7 @@ def check_transaction(operation: str, body: dict[str, Any], errors: list[str]) -
 
 
 def _names_are_valid(actions: list[dict[str, Any]]) -> bool:
-    """A quick check of actions that satisfy the model's constraints."""
+    """Return whether no action is empty and all table names are valid. The actions must satisfy the model."""
     for action in actions:
         for parameters in action.values():
             if not TABLE_NAME_OR_ARN.fullmatch(parameters["TableName"]):
@@ -49,7 +53,7 @@ def _names_are_valid(actions: list[dict[str, Any]]) -> bool:
 
 
 def table_names(operation: str, body: dict[str, Any]) -> Iterator[tuple[int, str, str]]:
-    """For each action that names a table: its position counted from 1, its kind, and the name or ARN."""
+    """Yield the position from 1, the kind, and the table's name or ARN of each action that names a table."""
     for number, action in enumerate(body.get("TransactItems", ()), 1):
         for kind in ACTION_KINDS[operation]:
             if action is not None and kind in action and "TableName" in action[kind]:
@@ -57,7 +61,7 @@ def table_names(operation: str, body: dict[str, Any]) -> Iterator[tuple[int, str
 
 
 def wrong_region(number: int, kind: str, arn: str) -> ApiError:
-    """The error for an action that names a table of another region."""
+    """Return the error for an action that names a table of another region."""
     return constraints_failed([_name_error(number, kind, arn, "Invalid AWS region")])
 
 

@@ -1,4 +1,7 @@
-"""The shapes of requests, compiled into closures that check one request in a few microseconds.
+"""Compiles the shapes of AWS's service model into closures that check one request in a few microseconds.
+
+A *shape* is the model's description of a JSON value: its type, members and constraints. An `entry` is its raw form in
+`model.json`.
 
 A request is checked in two passes, as DynamoDB does it. The first looks at types: the first wrong one ends the request
 with `SerializationException`. The second looks at constraints and gathers up to ten of them into one
@@ -33,6 +36,7 @@ from trizone.cluster.runtime.imports import LazyMapping
 
 MODEL_PACKAGE = "com.amazonaws.dynamodb.v20120810"
 INTEGER_BITS = {"integer": 31, "long": 63}
+"""The bits of each integer type, without the sign."""
 
 Check = Callable[[Any], bool]
 """Raises SerializationException for a wrong type; says whether the constraints hold."""
@@ -54,7 +58,7 @@ class Shape:
 
 
 class OperationShape:
-    """The input of one operation."""
+    """The validator of one operation's requests."""
 
     def __init__(self, operation: str, shape: Shape | None, names_table: bool, model: dict[str, Any]) -> None:
         self._model = model
@@ -63,7 +67,10 @@ class OperationShape:
         self._names_table = names_table
 
     def has_more_members(self, body: dict[str, Any], limit: int) -> bool:
-        """Whether the lists and maps of an unchecked request, outside items and attribute values, exceed `limit`."""
+        """Return whether the lists and maps of an unchecked request together have more than `limit` elements.
+
+        The contents of items and attribute values do not count.
+        """
         waiting: list[tuple[str, Any]] = [(self._shape.name, body)] if self._shape else []
         while waiting:
             name, value = waiting.pop()
@@ -73,9 +80,11 @@ class OperationShape:
             if entry["type"] == "structure" and isinstance(value, dict):
                 waiting += [(entry["members"][each], value[each]) for each in entry["members"] if each in value]
             elif inner := entry.get("member", entry.get("value")):
-                if (limit := limit - len(value)) < 0:
+                limit -= len(value)
+                if limit < 0:
                     return True
-                waiting += [(inner, each) for each in (value.values() if isinstance(value, dict) else value)]
+                elements = value.values() if isinstance(value, dict) else value
+                waiting += [(inner, each) for each in elements]
         return False
 
     def validate(self, body: dict[str, Any]) -> None:
@@ -98,13 +107,17 @@ class OperationShape:
 
 
 def _gathered(shape: Shape, body: dict[str, Any]) -> list[str]:
+    """Return the messages of the constraints that the request fails."""
     errors: list[str] = []
     shape.gather(body, "", errors)
     return errors
 
 
 def compile_service(service: dict[str, Any], prefix: str = "") -> Mapping[str, OperationShape]:
-    """The operations of one service of `model.json`, by name. `prefix` starts their names inside the router."""
+    """Return the validators of one service of `model.json`, by operation name. Each is compiled on first use.
+
+    `prefix` starts the operations' names inside the router.
+    """
     compiler = _Compiler(service["shapes"], frozenset(service["operations"].values()))
 
     def compile_operation(operation: str) -> OperationShape:
@@ -122,8 +135,10 @@ def compile_service(service: dict[str, Any], prefix: str = "") -> Mapping[str, O
 
 
 class _Compiler:
-    """Makes `Shape`s from the model's entries; `AttributeValue`, the only recursive shape, is not entered. `inputs` are
-    the names of whole requests' shapes."""
+    """A caching compiler from the model's entries to `Shape`s. `inputs` names the shapes of whole requests.
+
+    It does not descend into `AttributeValue`, the only recursive shape.
+    """
 
     def __init__(self, model: dict[str, Any], inputs: frozenset[str]) -> None:
         self._model = model
@@ -137,7 +152,7 @@ class _Compiler:
         return self._shapes[name]
 
     def member(self, structure: str, member: str, name: str) -> Shape:
-        """A structure's member, with the bounds that only hold there."""
+        """Return the shape of a structure's member, with the bounds that only hold there."""
         bounds = rules.MEMBER_BOUNDS.get((structure, member))
         if bounds is None:
             return self.shape(name)
@@ -146,11 +161,10 @@ class _Compiler:
 
 
 def _compile_string(_compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
-    unchecked = name in rules.UNCHECKED
-    of_text = [_pattern_tests(entry), _length_tests(entry)]
-    if name in rules.LENGTH_FIRST:
-        of_text.reverse()
-    tests = [] if unchecked else [*_enum_tests(name, entry), *of_text[0], *of_text[1]]
+    pattern_tests = _pattern_tests(entry)
+    length_tests = _length_tests(entry)
+    text_tests = length_tests + pattern_tests if name in rules.LENGTH_FIRST else pattern_tests + length_tests
+    tests = [] if name in rules.UNCHECKED else _enum_tests(name, entry) + text_tests
 
     def check(value: Any) -> bool:
         if type(value) is not str:
@@ -233,10 +247,10 @@ def _collection(name: str, entry: dict[str, Any], member: Shape, java: str, rend
     is_list = entry["type"] == "list"
     own_type: type[Any] = list if is_list else dict
     member_check = member.check
-    collections = member.type in ("structure", "list", "map")
-    wanted = list if member.type == "list" else dict
+    is_nested = member.type in ("structure", "list", "map")
+    element_type = list if member.type == "list" else dict
     tests = _length_tests(entry)
-    own = _gatherer(tests, render)
+    gather_length = _gatherer(tests, render)
 
     def check(value: Any) -> bool:
         if type(value) is not own_type:
@@ -245,15 +259,16 @@ def _collection(name: str, entry: dict[str, Any], member: Shape, java: str, rend
         for element in value if is_list else value.values():
             if element is None:
                 holds = False
-            elif collections and type(element) is not wanted:
+            elif is_nested and type(element) is not element_type:
                 raise wrong_member(element, member.type, member.java)
             elif not member_check(element):
                 holds = False
         return holds
 
     def gather(value: Any, path: str, errors: list[str]) -> None:
-        own(value, path, errors)
-        for key, element in enumerate(value, 1) if is_list else value.items():
+        gather_length(value, path, errors)
+        elements = enumerate(value, 1) if is_list else value.items()
+        for key, element in elements:
             if len(errors) >= ERRORS_MAX:
                 return
             if element is None:
@@ -281,6 +296,7 @@ def _attribute_map_check(member: Shape, java: str) -> Check:
 
 
 def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
+    """Compile a structure. Its `check` also drops null and unknown members, and converts numbers to integers."""
     java = f"class {MODEL_PACKAGE}.{name}"
     if name == "AttributeValue":
         return Shape(name, "structure", java, _check_attribute_value, _nothing, _render_attribute_value)
@@ -293,7 +309,8 @@ def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) ->
     required = [*entry.get("required", ()), *rules.REQUIRED.get(name, ())]
     required = [member for member in required if member not in own_text]
     first = rules.MEMBER_ORDER.get(name, ())
-    order = [(member, shapes[member]) for member in (*first, *(other for other in shapes if other not in first))]
+    rest = [member for member in shapes if member not in first]
+    order = [(member, shapes[member]) for member in (*first, *rest)]
 
     def check(value: Any) -> bool:
         if type(value) is not dict:
@@ -329,11 +346,8 @@ def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) ->
 
     def render(value: Any) -> str:
         present = ((member, shape) for member, shape in shapes.items() if value.get(member) is not None)
-        return (
-            f"{name}("
-            + ", ".join(f"{path_of('', member)}={shape.render(value[member])}" for member, shape in present)
-            + ")"
-        )
+        fields = ", ".join(f"{path_of('', member)}={shape.render(value[member])}" for member, shape in present)
+        return f"{name}({fields})"
 
     return Shape(name, "structure", java, check, gather, render)
 
@@ -359,7 +373,7 @@ def _check_attribute_value(value: Any) -> bool:
 
 
 def _render_attribute_value(value: Any) -> str:
-    """The value for an error message, without the contents of lists and maps."""
+    """Render the value for an error message, without the contents of lists and maps."""
     shown = (
         (type_.lower(), "..." if isinstance(content, dict | list) else content) for type_, content in value.items()
     )
@@ -383,7 +397,7 @@ def _narrowed(value: float, type_: str) -> int | float:
 # --- constraints ---
 
 Test = tuple[Callable[[Any], bool], str]
-"""A predicate, and its text."""
+"""A constraint: its predicate, and the message for a value that fails it."""
 
 
 def _passes(tests: list[Test], value: Any) -> bool:
@@ -394,10 +408,11 @@ def _passes(tests: list[Test], value: Any) -> bool:
 
 
 def _nothing(_value: Any, _path: str, _errors: list[str]) -> None:
-    """Gathers nothing: the shape has no constraints."""
+    """Gather nothing: the shape has no constraints."""
 
 
 def _gatherer(tests: list[Test], render: Callable[[Any], str]) -> Gather:
+    """Return a function that gathers the messages of the failing tests."""
     if not tests:
         return _nothing
 
