@@ -1,4 +1,4 @@
-"""Whatever happens to nodes, plans never endanger what is there, and end with everything in its place."""
+"""Tests that auto-admin's plans keep data safe while nodes fail, drain and join, and that placement then converges."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ SETTLED = 40
 QUIET = 60
 
 
-def life(seed: int) -> None:
-    """A cluster through a random life, and then at rest. Raises AssertionError when something is wrong."""
+def check_convergence(seed: int) -> None:
+    """Put a model cluster through random node events, and assert that it converges afterwards."""
     random = Random(seed)
     leaders = random.choice(["spread", "spread", "gathered"])
     rules = Rules(REPLACE_AFTER, random.randint(1, 4), leaders)  # type: ignore[arg-type]
@@ -41,6 +41,7 @@ def life(seed: int) -> None:
 
 
 def _event(world: World, random: Random) -> None:
+    """Kill, start, wipe, drain, undrain or add a random node, if that is possible."""
     up = [node for node, found in sorted(world.nodes.items()) if found.up]
     down = [node for node in sorted(world.nodes) if node not in up]
     event = random.choice(["kill", "kill", "start", "start", "wipe", "drain", "undrain", "grow"])
@@ -58,7 +59,7 @@ def _event(world: World, random: Random) -> None:
 
 
 def _run_into_change(world: World, random: Random) -> None:
-    """Until replicas are joining somewhere, or nothing comes of it; and a little longer."""
+    """Run until a membership change is under way, for at most 30 ticks, and then a little longer."""
     for _ in range(30):
         if any(partition.leaving for partition in world.catalog.topology.partitions.values()):
             break
@@ -78,8 +79,7 @@ def _can_do_without(world: World, node: int) -> bool:
 
 
 def _end(world: World, random: Random) -> None:
-    """All nodes return, and each zone keeps one that may hold something; then everything is as it should be, and
-    nothing is changed any more."""
+    """Start all nodes, leave each zone one that is not draining, and assert that placement converges and stays put."""
     for node, found in sorted(world.nodes.items()):
         if not found.up:
             world.start(node)
@@ -95,7 +95,7 @@ def _end(world: World, random: Random) -> None:
 
 
 def _is_last(world: World, node: int) -> bool:
-    """Whether its zone has no other that may hold something."""
+    """Return whether all other nodes in this node's zone are draining or gone."""
     known = world.catalog.topology.nodes
     zone = known[node].zone
     return not any(
@@ -104,6 +104,7 @@ def _is_last(world: World, node: int) -> bool:
 
 
 def _is_at_rest(world: World) -> bool:
+    """Return whether no change is pending, loads are even, and partitions have three zones and the preferred leader."""
     nodes = world.catalog.topology.nodes
     if set(nodes) != set(world.nodes):
         return False
@@ -135,8 +136,8 @@ def _is_at_rest(world: World) -> bool:
 
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", tiered(range(5), slow=range(SEEDS)))
-def test_a_life_of_deaths_wipes_and_drains_ends_well(seed: int) -> None:
-    life(seed)
+def test_placement_converges_after_random_node_failures(seed: int) -> None:
+    check_convergence(seed)
 
 
 def _released_as_planned(partition: Partition, _: LeaderSeen) -> tuple[int, ...]:
@@ -164,13 +165,13 @@ MUTANTS = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS)
-def test_a_wrong_plan_is_found(mutant: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_checks_detect_a_bug_patched_into_the_planner(mutant: str, monkeypatch: pytest.MonkeyPatch) -> None:
     module, name, wrong = MUTANTS[mutant]
     monkeypatch.setattr(module, name, wrong)
     with pytest.raises(AssertionError):
-        _lives()
+        _check_all_seeds()
 
 
-def _lives() -> None:
+def _check_all_seeds() -> None:
     for seed in range(MUTANT_SEEDS):
-        life(seed)
+        check_convergence(seed)

@@ -1,4 +1,8 @@
-"""Changes of members that are overtaken by another loss, an order or a return: there is always a way on."""
+"""Tests that a membership change never gets stuck when another node is lost, is drained or returns meanwhile.
+
+A *log replica* stores only the log, and votes in place of a lost replica until a full one is built. A *drop order*
+tells a node to delete a replica. The node ignores it if the replica knows a newer membership than the order names.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,7 @@ TWO_MORE_IN_C = [NodePlace(20 + n, f"c{n}", "us-east-1", "c", f"127.0.0.1:{20 + 
 
 
 def _standing_in(places: Sequence[NodePlace], zone: str) -> tuple[Scene, ReplicaPlace, ReplicaPlace]:
-    """A partition of which the replica in this zone is replaced, and a log replica votes in its place; both."""
+    """Lose the replica in `zone`, and let a log replica vote. Return the scene, the lost and the log replica."""
     scene = Scene(places, 1)
     (gone,) = [place for place in scene.partition().replicas if place.zone == zone]
     rest = scene.lose(gone.node)
@@ -37,19 +41,20 @@ def _standing_in(places: Sequence[NodePlace], zone: str) -> tuple[Scene, Replica
 
 
 def _free_in_c(scene: Scene, *holders: ReplicaPlace) -> int:
-    """The node of zone c that has none of the partition."""
+    """Return the one node of zone c that has none of `holders`."""
     in_c = {node.id for node in scene.catalog.topology.nodes.values() if node.zone == "c"}
     (free,) = in_c - {place.node for place in holders}
     return free
 
 
 def _only(scene: Scene, now: float) -> Step:
+    """Return the planned membership step, of which there must be exactly one."""
     (step,) = scene.members_steps(now)
     return step
 
 
 def _silence(scene: Scene, node: int) -> float:
-    """The node is lost as well; when."""
+    """Keep another node silent until it counts as lost, and return that time."""
     rest = [id_ for id_ in scene.catalog.topology.nodes if id_ != node and id_ in scene.view.nodes]
     scene.lead_elsewhere(node)
     scene.view = scene.view.without(node)
@@ -110,7 +115,7 @@ def test_a_log_replica_stands_in_for_another_voter_that_is_lost_once_the_first_r
     assert scene.catalog.topology.nodes[step.node].zone == other.zone
 
 
-def test_a_full_replica_that_was_given_up_is_gone_on_with_once_its_node_is_back() -> None:
+def test_an_abandoned_rebuild_resumes_when_its_node_returns() -> None:
     """It keeps its node from being given another one."""
     scene, gone, log = _standing_in([*nodes(1), *TWO_MORE_IN_C], "c")
     step = _only(scene, LOST)
@@ -125,7 +130,10 @@ def test_a_full_replica_that_was_given_up_is_gone_on_with_once_its_node_is_back(
 
 
 def _vacated() -> tuple[Scene, ReplicaPlace, ReplicaPlace, float]:
-    """The other spare node is lost too, so the log replica has left; the lost and the log replica, and when."""
+    """Lose the other spare node too, so that the log replica leaves to free its node.
+
+    Return the scene, the lost replica, the log replica and the time.
+    """
     scene, gone, log = _standing_in([*nodes(1), *TWO_MORE_IN_C], "c")
     now = _silence(scene, _free_in_c(scene, gone, log))
     step = _only(scene, now)
@@ -175,7 +183,7 @@ def test_no_more_log_replicas_make_way_than_rebuilds_can_start() -> None:
 
 
 @pytest.mark.parametrize("again_a_member", [False, True])
-def test_orders_of_before_follow_the_membership_even_when_the_record_knows_it_already(again_a_member: bool) -> None:
+def test_stale_drop_orders_get_the_current_version_even_if_the_partition_record_has_it(again_a_member: bool) -> None:
     """A leader with an older copy of the catalog took the replica in once more, so that it knows a later membership
     than the order names; the record has the version of today from a release that came after."""
     scene = Scene(nodes(2), 1)
@@ -193,7 +201,7 @@ def test_orders_of_before_follow_the_membership_even_when_the_record_knows_it_al
     assert scene.members_steps(LAST_REPORT) == []
 
 
-def test_a_node_that_does_not_obey_an_old_order_is_free_again_while_a_log_replica_stands_in() -> None:
+def test_a_stale_drop_order_is_renewed_to_free_its_node_while_a_log_replica_votes() -> None:
     """It was to have the full replica, which was given up; a leader took that in once more, so that it knows a later
     membership than the order names. No other node of the zone is left for another one."""
     scene, gone, log = _standing_in([*nodes(1), *TWO_MORE_IN_C], "c")
@@ -210,7 +218,7 @@ def test_a_node_that_does_not_obey_an_old_order_is_free_again_while_a_log_replic
     assert _only(scene, LOST) == AddReplica(1, free, (gone.replica, log.replica), MembershipChange.REPLACE)
 
 
-def test_a_replica_that_votes_after_all_is_not_to_be_dropped_any_more() -> None:
+def test_a_drop_order_is_cancelled_if_its_replica_has_become_a_voter() -> None:
     """A leader with an older copy of the catalog had made it a voter when it was given up; the orders for others would
     wait for it to go."""
     scene = Scene([*nodes(1), TWO_MORE_IN_C[0]], 1)

@@ -36,7 +36,7 @@ def leader_report(scene, partition):
 
 @pytest.mark.parametrize("begun", [False, True])
 @pytest.mark.parametrize("split", ["ordered", "deferred", "sealed"])
-def test_a_locked_partition_that_splits_takes_no_share_of_the_rebuilds(split, begun):
+def test_a_locked_partition_that_splits_uses_no_rebuild_slot(split, begun):
     scene, first = draining()
     if begun:
         scene.perform(first)
@@ -53,7 +53,7 @@ def test_a_locked_partition_that_splits_takes_no_share_of_the_rebuilds(split, be
     assert step.partition != first.partition
 
 
-def test_the_rebuild_of_any_other_locked_partition_counts():
+def test_a_locked_partition_that_does_not_split_uses_a_rebuild_slot():
     scene, first = draining()
     scene.perform(first)
     leader_report(scene, first.partition).locked = True
@@ -68,7 +68,7 @@ def add_locked_learner(scene, step, **state):
 
 
 @pytest.mark.parametrize(("state", "steps"), [({"applied": 9}, 1), ({}, 0), ({"applied": 9, "lacks_state": True}, 0)])
-def test_a_copied_replica_that_waits_for_keys_takes_no_share(state, steps):
+def test_a_copied_replica_that_waits_for_keys_uses_no_rebuild_slot(state, steps):
     scene, first = draining()
     scene.perform(first)
     add_locked_learner(scene, first, **state)

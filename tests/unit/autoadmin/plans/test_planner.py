@@ -72,7 +72,7 @@ def test_leaders_are_spread_over_all_nodes_or_gathered_on_one() -> None:
     assert list(_leaders_by_node(gathered).values()) == [12]
 
 
-def test_the_same_view_gives_the_same_places_whatever_the_order_of_nodes() -> None:
+def test_placement_does_not_depend_on_the_order_of_nodes() -> None:
     one, other = sample_catalog(nodes(3)), sample_catalog(nodes(3)[::-1])
     for number in range(3):
         one, other = (create(catalog, sample_table(f"t{number}"), 4) for catalog in (one, other))
@@ -81,7 +81,7 @@ def test_the_same_view_gives_the_same_places_whatever_the_order_of_nodes() -> No
     ]
 
 
-def test_a_silent_node_gets_nothing_and_a_missing_zone_is_told() -> None:
+def test_placement_skips_silent_nodes_and_fails_with_too_few_zones() -> None:
     catalog = sample_catalog(nodes(2))
     (placements,) = place_tables(catalog.topology, {1, 3, 5}, [4], "spread")
     assert {node.id for placement in placements for node in placement.nodes} == {1, 3, 5}
@@ -100,12 +100,12 @@ def test_absent_nodes_share_the_third_voters_of_their_zone_and_lead_nothing(lead
 
 
 @pytest.mark.parametrize(("heard_at", "wanted"), [((90, 91), {1, 2}), ((90, 99), {2}), ((90, 10), {1})])
-def test_of_absent_nodes_those_that_peers_hear_come_first_and_lost_ones_last(heard_at, wanted) -> None:
+def test_absent_nodes_that_peers_hear_are_chosen_first_and_lost_ones_last(heard_at, wanted) -> None:
     view = View(heard={**dict.fromkeys((3, 4, 5, 6), 0.0), 1: heard_at[0], 2: heard_at[1]}, since=0.0)
     assert absent_nodes(sample_catalog(nodes(2)).topology, view, 100.0, replace_after=60.0) & {1, 2} == wanted
 
 
-def test_dropped_partitions_are_no_load() -> None:
+def test_partitions_of_deleted_tables_do_not_count_as_load() -> None:
     catalog = _activated(create(sample_catalog(nodes(2)), sample_table("gone"), 1))
     before = _replicas_by_node(catalog)
     catalog = catalog.after(without_table(catalog, "gone"))
@@ -132,7 +132,9 @@ def _activated(catalog: Catalog) -> Catalog:
         (30_000, 10_000, 20),
     ],
 )
-def test_provisioned_tables_start_with_what_their_units_need(read: int, write: int, partitions: int) -> None:
+def test_provisioned_tables_start_with_enough_partitions_for_their_capacity(
+    read: int, write: int, partitions: int
+) -> None:
     assert partition_count("PROVISIONED", Throughput(read, write), 5) == partitions
     assert partition_count("PAY_PER_REQUEST", Throughput(), 5) == 5
 
@@ -148,7 +150,7 @@ def test_a_table_is_active_once_every_partition_is_served() -> None:
     assert plan(catalog.topology, view.without(1), 0.0) == []
 
 
-def test_orders_to_drop_end_with_what_was_dropped() -> None:
+def test_a_dropped_replica_is_forgotten_only_if_its_drop_was_ordered() -> None:
     catalog = _activated(create(sample_catalog(nodes()), sample_table("gone"), 1))
     kept = create(catalog, sample_table("kept"), 1)
     replicas = [place.replica for place in kept.topology.partitions[1].replicas]

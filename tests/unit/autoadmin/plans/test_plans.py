@@ -36,7 +36,7 @@ def _place(partition: Partition, node: int) -> int:
 # --- nodes that are lost ---
 
 
-def test_a_node_is_replaced_only_after_it_was_silent_for_so_long() -> None:
+def test_a_node_is_replaced_only_when_nobody_has_heard_it_for_replace_after() -> None:
     scene = Scene(nodes(2), 1)
     gone = scene.partition().replicas[0]
     spare = next(n for n in (1, 2) if n != gone.node)
@@ -47,7 +47,7 @@ def test_a_node_is_replaced_only_after_it_was_silent_for_so_long() -> None:
     assert scene.members_steps(LOST) == [], "another node still hears it"
 
 
-def test_when_auto_admin_was_deaf_nobody_is_lost_for_it() -> None:
+def test_a_gap_in_all_reports_does_not_make_a_node_count_as_lost() -> None:
     scene = Scene(nodes(2), 1)
     everyone = list(scene.catalog.topology.nodes)
     scene.report(everyone, LAST_REPORT)
@@ -116,7 +116,7 @@ def test_a_node_that_returns_takes_its_place_again_while_a_log_replica_stands_in
     assert scene.members_steps(now) == [ReleaseReplicas(1, (log, full), 7)]
 
 
-def test_nothing_is_released_while_it_is_a_member() -> None:
+def test_a_leaving_replica_is_not_released_while_it_is_a_voter_or_learner() -> None:
     scene = Scene(nodes(2), 1)
     lost = scene.partition().replicas[0]
     staying = [place.replica for place in scene.partition().replicas[1:]]
@@ -131,7 +131,7 @@ def test_nothing_is_released_while_it_is_a_member() -> None:
     assert scene.members_steps(LOST) == []
 
 
-def test_a_change_whose_target_is_lost_turns_back_to_what_votes() -> None:
+def test_a_replacement_is_cancelled_when_its_target_is_drained() -> None:
     scene = Scene(nodes(2), 1)
     lost = scene.partition().replicas[0]
     rest = scene.lose(lost.node)
@@ -144,7 +144,7 @@ def test_a_change_whose_target_is_lost_turns_back_to_what_votes() -> None:
     assert scene.members_steps(LOST) == [ChangeLeaving(1, (new,))]
 
 
-def test_only_so_many_are_rebuilt_at_once() -> None:
+def test_concurrent_rebuilds_are_limited() -> None:
     scene = Scene(nodes(2), 8)
     scene.lose(1)
     steps = scene.members_steps(LOST)
@@ -154,7 +154,7 @@ def test_only_so_many_are_rebuilt_at_once() -> None:
     assert scene.members_steps(LOST) == []
 
 
-def test_small_partitions_share_the_turn_of_one_rebuild():
+def test_small_partitions_share_one_rebuild_slot():
     scene, rules = Scene(nodes(2), 40), replace(RULES, small_share=1 / 4)
     scene.lose(1)
     steps = scene.members_steps(LOST, rules)
@@ -196,7 +196,7 @@ def test_zones_are_shared_only_when_one_has_no_node_left() -> None:
 
 
 @pytest.mark.parametrize(("address", "wait"), [(nodes()[0].address, SILENT_SECONDS), ("other:1", SUCCESSOR_SILENCE_S)])
-def test_a_wiped_node_is_replaced_at_once_by_the_one_of_its_name_and_forgotten(address, wait) -> None:
+def test_a_wiped_node_is_soon_replaced_by_a_new_node_of_the_same_name(address, wait) -> None:
     scene = Scene(nodes(1), 2)
     everyone = [1, 2, 3]
     scene.report(everyone, LAST_REPORT)
@@ -231,7 +231,7 @@ def test_a_wiped_node_is_replaced_at_once_by_the_one_of_its_name_and_forgotten(a
 # --- nodes that are drained, or new ---
 
 
-def test_a_drained_node_s_replicas_move_and_undraining_withdraws_it() -> None:
+def test_draining_moves_a_replica_and_undraining_cancels_the_move() -> None:
     scene = Scene(nodes(2), 1)
     leaving = scene.partition().replicas[0]
     everyone = list(scene.catalog.topology.nodes)
@@ -267,7 +267,7 @@ def test_a_new_node_takes_its_share_but_small_differences_stay() -> None:
 # --- what is taken from reports ---
 
 
-def test_a_membership_that_the_record_does_not_know_is_taken() -> None:
+def test_a_reported_membership_that_the_catalog_lacks_is_adopted() -> None:
     scene = Scene(nodes(2), 1)
     partition = scene.partition()
     gone, *staying = partition.replicas
@@ -322,7 +322,7 @@ def test_a_partition_with_one_replica_regains_the_others_one_at_a_time() -> None
     assert scene.members_steps(LOST) == []
 
 
-def test_the_version_of_orders_follows_that_of_the_membership() -> None:
+def test_the_catalog_adopts_a_newer_reported_membership_version() -> None:
     scene = Scene(nodes(2), 1)
     scene.vote(1, 4, [place.replica for place in scene.partition().replicas])
     scene.report(list(scene.catalog.topology.nodes), LAST_REPORT)
@@ -331,7 +331,7 @@ def test_the_version_of_orders_follows_that_of_the_membership() -> None:
     assert scene.members_steps(LAST_REPORT) == []
 
 
-def test_orders_of_a_deleted_table_name_the_newest_version_that_anyone_reports() -> None:
+def test_drop_orders_of_a_deleted_table_use_the_newest_reported_version() -> None:
     scene = Scene(nodes(2), 1)
     scene.catalog = scene.catalog.after(without_table(scene.catalog, "orders"))
     scene.vote(1, 7, [place.replica for place in scene.partition().replicas])
@@ -339,7 +339,7 @@ def test_orders_of_a_deleted_table_name_the_newest_version_that_anyone_reports()
     assert scene.members_steps(LAST_REPORT) == [TakeVersion(1, 7)]
 
 
-def test_an_order_ends_when_its_own_node_has_carried_it_out() -> None:
+def test_a_drop_order_ends_only_when_its_own_node_confirms_it() -> None:
     scene = Scene(nodes(2), 1)
     dropping = (DropOrder(400, 2, 3), DropOrder(401, 4, 3))
     partition = replace(scene.partition(), dropping=dropping)
@@ -358,7 +358,7 @@ def test_nothing_is_planned_on_a_catalog_older_than_what_a_node_holds() -> None:
     assert scene.steps(LOST) == []
 
 
-def test_a_plan_of_before_does_nothing() -> None:
+def test_a_plan_made_for_an_older_catalog_is_not_applied() -> None:
     scene = Scene(nodes(2), 1)
     scene.lose(1)
     actions = plan(scene.catalog.topology, scene.view, LOST, RULES)
@@ -371,7 +371,7 @@ def test_a_plan_of_before_does_nothing() -> None:
 # --- leaders ---
 
 
-def test_a_hint_falls_to_whoever_leads_once_its_node_is_silent() -> None:
+def test_the_current_leader_becomes_preferred_when_the_preferred_node_is_silent() -> None:
     scene = Scene(nodes(1), 3)
     everyone = [1, 2, 3]
     scene.report(everyone, LAST_REPORT)
@@ -383,7 +383,7 @@ def test_a_hint_falls_to_whoever_leads_once_its_node_is_silent() -> None:
     assert scene.steps(LAST_REPORT + 1) == [PreferLeader(moved, scene.leads[moved])]
 
 
-def test_leaders_are_levelled_once_a_node_has_been_there_for_a_while() -> None:
+def test_leaders_are_balanced_only_after_the_nodes_have_reported_for_a_while() -> None:
     scene = Scene(nodes(1), 6)
     for partition in scene.catalog.topology.partitions.values():
         second = _place(partition, 2)
@@ -400,7 +400,7 @@ def test_leaders_are_levelled_once_a_node_has_been_there_for_a_while() -> None:
 
 
 @pytest.mark.parametrize("more", [5, 6])
-def test_a_difference_of_a_fifth_or_less_is_left_alone(more: int) -> None:
+def test_leader_counts_that_differ_by_a_fifth_or_less_are_not_balanced(more: int) -> None:
     """Nodes a1 and b1 alone; 5 leaders and 4 may stay, 6 and 4 may not."""
     scene = Scene(nodes(1), more + 4 + 5)
     for partition in scene.catalog.topology.partitions.values():
@@ -458,7 +458,7 @@ def _hinted(catalog: Catalog) -> set[int]:
     return {place.node for partition in partitions if (place := partition.replica(partition.preferred_leader))}
 
 
-def test_a_table_deleted_while_replicas_are_to_be_dropped_takes_these_with_it() -> None:
+def test_deleting_a_table_also_removes_replicas_with_pending_drop_orders() -> None:
     scene = Scene(nodes(2), 1)
     partition = scene.partition()
     spare = next(n for n in (1, 2) if partition.replica_on(n) is None)
@@ -475,7 +475,7 @@ def test_a_table_deleted_while_replicas_are_to_be_dropped_takes_these_with_it() 
     assert dict(scene.catalog.after(change).topology.partitions) == {}
 
 
-def test_repairs_share_out_what_a_lost_node_held_and_nothing_is_moved_meanwhile() -> None:
+def test_repairs_spread_a_lost_nodes_replicas_evenly_and_balancing_waits() -> None:
     scene = Scene(nodes(3), 12)
     lost = scene.partition().replicas[0].node
     rest = scene.lose(lost)

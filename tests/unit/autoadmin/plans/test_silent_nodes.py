@@ -59,7 +59,7 @@ def test_a_log_replica_joins_in_the_zone_of_a_silent_node(index):
 @pytest.mark.parametrize(
     "case", ["one spare", "zone down", "spares just started", "spare full", "older level", "splitting", "sealed"]
 )
-def test_no_log_replica_joins(case):
+def test_no_log_replica_joins_unless_the_zone_the_cluster_and_the_partition_are_ready(case):
     scene = running(2 if case == "one spare" else 3)
     now = scene.silence([1, 2, 3] if case in ("zone down", "spares just started") else [1], LAST_REPORT, SOON)
     if case == "spares just started":
@@ -86,7 +86,7 @@ def test_the_full_replica_waits_for_replace_after():
     assert (step.log_only, step.leaving) == (False, (silent.replica, log.replica))
 
 
-def test_a_new_leader_of_auto_admin_waits_too():
+def test_a_new_leader_of_auto_admin_does_not_start_the_full_rebuild_early():
     scene, _, _, now = standing_in()
     live, scene.view = list(scene.view.nodes), View()
     scene.report(live, now)
@@ -106,7 +106,7 @@ def test_the_full_replica_does_not_wait_for_a_node_that_cannot_take_its_place(ca
     assert not step.log_only
 
 
-def test_a_return_drops_only_the_log_replica():
+def test_only_the_log_replica_is_dropped_when_the_silent_node_returns():
     scene, silent, log, now = standing_in()
     scene.report([silent.node], now)
     scene.perform(*scene.members_steps(now))
@@ -133,7 +133,7 @@ def test_a_silent_log_replica_is_replaced_by_another():
     assert (step.log_only, step.leaving) == (True, (silent.replica, log.replica))
 
 
-def test_a_balancing_move_makes_way():
+def test_a_balancing_move_is_cancelled_when_a_voter_falls_silent():
     scene = running()
     moving, _, silent = scene.partition().replicas
     scene.perform(AddReplica(1, moving.node + 1, (moving.replica,), MembershipChange.BALANCE))

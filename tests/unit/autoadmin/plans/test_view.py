@@ -1,4 +1,4 @@
-"""What auto-admin knows of nodes is the same, whether they tell all or what is new."""
+"""Tests how auto-admin builds its view of the nodes from their full and partial reports."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def replica(partition: int, random: Random) -> node_pb2.ReplicaReport:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_news_lead_to_the_same_view_as_whole_reports(seed: int) -> None:
+def test_partial_reports_give_the_same_view_as_full_reports(seed: int) -> None:
     random = Random(seed)
     held = {partition: replica(partition, random) for partition in range(6)}
     first = node_pb2.Report(node=NODE, replicas=held.values())
@@ -52,12 +52,12 @@ def test_news_lead_to_the_same_view_as_whole_reports(seed: int) -> None:
         assert reports[0] == reports[1]
 
 
-def test_news_of_a_node_that_is_not_known_say_nothing() -> None:
+def test_a_partial_report_from_an_unknown_node_is_ignored() -> None:
     view = View().with_report(node_pb2.Report(node=NODE, partial=True, replicas=[replica(1, Random(1))]), 1.0)
     assert view == View()
 
 
-def test_the_newest_copy_is_that_of_the_nodes_with_a_session():
+def test_newest_copy_is_the_highest_catalog_version_among_connected_nodes():
     random, view, versions = Random(1), View(), {}
     for now in range(300):
         if (node := random.randrange(4)) in versions and random.random() < 0.4:
