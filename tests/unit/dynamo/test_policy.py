@@ -176,7 +176,7 @@ def test_a_resource_policy_matches_its_principals(principal: Any, effect: str, e
     assert only.names(ADA, "000000000000") is expected
 
 
-# --- documents that are none ---
+# --- invalid documents ---
 
 
 @pytest.mark.parametrize(
@@ -185,18 +185,18 @@ def test_a_resource_policy_matches_its_principals(principal: Any, effect: str, e
         ("", "it is not JSON"),
         ("[]", "it has no Statement"),
         ('{"Statement": 1}', "it has no Statement"),
-        (document(Extra=1), "a member that is not known: Extra"),
+        (document(Extra=1), "an unknown member: Extra"),
         (document(Version="2020"), "its Version is not 2012-10-17"),
         (document(*[statement()] * 101), "more than 100 statements"),
         ('{"Statement": [1]}', "statement 1 is not an object"),
         (document(statement(), statement(Effect="allow")), "the Effect of statement 2 is neither Allow nor Deny"),
-        (document(statement(Actions="*")), "statement 1 has a member that is not known: Actions"),
+        (document(statement(Actions="*")), "statement 1 has an unknown member: Actions"),
         (document({"Effect": "Allow", "Resource": "*"}), "statement 1 must have either Action or NotAction"),
         (document(statement(NotAction="*")), "statement 1 must have either Action or NotAction"),
-        (document(statement(Action="GetItem")), "statement 1 has an Action that is none: 'GetItem'"),
-        (document(statement(Action=[])), "the Action of statement 1 is no text"),
-        (document(statement(Action=["dynamodb:*", 1])), "the Action of statement 1 is no text"),
-        (document(statement(Resource="Orders")), "statement 1 has a Resource that is no ARN: 'Orders'"),
+        (document(statement(Action="GetItem")), "statement 1 has an invalid Action: 'GetItem'"),
+        (document(statement(Action=[])), "the Action of statement 1 must be one or more strings"),
+        (document(statement(Action=["dynamodb:*", 1])), "the Action of statement 1 must be one or more strings"),
+        (document(statement(Resource="Orders")), "statement 1 has a Resource that is not an ARN: 'Orders'"),
         (document(statement(Resource="arn:" + "x" * 2048)), "of up to 2048 characters"),
         (document(statement(Resource="arn:${dynamodb:x}")), "has a variable in a Resource"),
         (document(statement(Principal="*")), "has a Principal, which only a table's policy has"),

@@ -159,7 +159,7 @@ def policy_of(document: str, *, of_resource: bool = False) -> Policy:
         raise _invalid("it has no Statement")
     unknown = sorted(set(content) - {"Version", "Id", "Statement"})
     if unknown:
-        raise _invalid(f"it has a member that is not known: {unknown[0]}")
+        raise _invalid(f"it has an unknown member: {unknown[0]}")
     if content.get("Version", VERSIONS[0]) not in VERSIONS:
         raise _invalid(f"its Version is not {VERSIONS[0]}")
     statements = content["Statement"]
@@ -175,13 +175,13 @@ def _statement(content: Any, place: str, of_resource: bool) -> Statement:
         raise _invalid(f"{place} is not an object")
     unknown = sorted(set(content) - _MEMBERS)
     if unknown:
-        raise _invalid(f"{place} has a member that is not known: {unknown[0]}")
+        raise _invalid(f"{place} has an unknown member: {unknown[0]}")
     if content.get("Effect") not in ("Allow", "Deny"):
         raise _invalid(f"the Effect of {place} is neither Allow nor Deny")
     actions = _patterns(content, "Action", place)
     for text in actions.texts:
         if _ACTION.fullmatch(text) is None:
-            raise _invalid(f"{place} has an Action that is none: {text!r}")
+            raise _invalid(f"{place} has an invalid Action: {text!r}")
     resources = _patterns(content, "Resource", place)
     for text in resources.texts:
         _check_resource(text, place)
@@ -204,16 +204,16 @@ def _patterns(content: dict[str, Any], name: str, place: str) -> Patterns:
         raise _invalid(f"{place} must have either {name} or Not{name}")
     texts = _texts(content[given[0]])
     if not texts or any(len(text) > PATTERN_SIZE_MAX for text in texts):
-        raise _invalid(f"the {given[0]} of {place} is no text or list of texts of up to {PATTERN_SIZE_MAX} characters")
+        raise _invalid(f"the {given[0]} of {place} must be one or more strings of up to {PATTERN_SIZE_MAX} characters")
     return Patterns(texts, inverted=given[0] != name)
 
 
 def _check_resource(text: str, place: str) -> None:
     if text != "*" and not text.startswith("arn:") and not text.startswith("*"):
-        raise _invalid(f"{place} has a Resource that is no ARN: {text!r}")
+        raise _invalid(f"{place} has a Resource that is not an ARN: {text!r}")
     odd = [name for name in variables(text) if name not in PRINCIPAL_VARIABLES]
     if odd:
-        raise _invalid(f"{place} has a variable in a Resource that cannot stand there: {odd[0]}")
+        raise _invalid(f"{place} has a variable in a Resource that is not allowed there: {odd[0]}")
 
 
 def _principals(content: dict[str, Any], place: str, of_resource: bool) -> tuple[str, ...] | None:
@@ -229,7 +229,7 @@ def _principals(content: dict[str, Any], place: str, of_resource: bool) -> tuple
         form, description = _PRINCIPALS[kind]
         for text in _texts(given):
             if form.fullmatch(text) is None:
-                raise _invalid(f"{place} has a Principal that is no {description}: {text!r}")
+                raise _invalid(f"{place} has a Principal that is not a {description}: {text!r}")
     return tuple(text for given in kinds.values() for text in _texts(given))
 
 
