@@ -1,4 +1,7 @@
-"""The bytes of HTTP responses, and of compressed requests. `connection` handles the connections."""
+"""Encodes HTTP responses, decompresses requests, and builds the errors that the server sends without a handler.
+
+Functions that return `Steps` are generators that pause between slices of work, so that other requests can run.
+"""
 
 from __future__ import annotations
 
@@ -40,16 +43,20 @@ _NO_REQUEST_ID = "TRIZONE".ljust(52, "A")
 
 
 def encode(answer: HttpResponse, request: Mapping[bytes, bytes], preamble: bytes, lines: bytes) -> tuple[bytes, bytes]:
-    """Head and body for a request with these headers. As on DynamoDB, the checksum covers the compressed bytes.
+    """Return the head and body of a response, compressed if the `request` headers accept that.
+
+    As on DynamoDB, the checksum covers the compressed bytes.
 
     `preamble` and `lines` are the first and the last header lines.
     """
     body = answer.body
     if len(body) >= COMPRESSED_SIZE_MIN:
         accepted = request.get(FIRST_ACCEPT_ENCODING, request.get(b"accept-encoding", b"identity"))
-        if accepted != b"identity" and not answer.is_compressed and (coding := accepted_coding(accepted)):
-            body = compress(body, coding)
-            lines += _CODING_LINE % coding
+        if accepted != b"identity" and not answer.is_compressed:
+            coding = accepted_coding(accepted)
+            if coding:
+                body = compress(body, coding)
+                lines += _CODING_LINE % coding
     head = (_HEAD if answer.content_type else _HEAD_WITHOUT_TYPE) % (
         answer.status,
         REASONS.get(answer.status, b"Error"),
@@ -83,17 +90,18 @@ def inflate_request(request: HttpRequest, size_max: int) -> Steps[HttpResponse |
         return refusal(500, "The body is not in its content coding.", "InternalServerError")
     if len(inflated) > size_max:
         return too_large()
-    request.sent, request.body = request.body, inflated
+    request.sent = request.body
+    request.body = inflated
     return None
 
 
 def too_large() -> HttpResponse:
-    """The response to a body above the limit."""
+    """Return the response to a request whose body exceeds the size limit."""
     return HttpResponse(413, b"", _NO_REQUEST_ID, content_type=b"")
 
 
 def refusal(status: int, message: str, type_: str = "SerializationException") -> HttpResponse:
-    """An error response for input that never reached the gateway."""
+    """Return an error response in DynamoDB's format, for a request that is rejected before it gets a request id."""
     name = "Message" if type_ == "SerializationException" else "message"
     body = b'{"__type":"com.amazon.coral.service#%b","%b":"%b"}' % (type_.encode(), name.encode(), message.encode())
     return HttpResponse(status, body, _NO_REQUEST_ID)

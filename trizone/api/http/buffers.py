@@ -1,5 +1,9 @@
 """Bounds the memory that a router's connections hold: large bodies on their way in, and replies on their way out.
 
+A connection asks `BodyIntake` for *room*, a reservation of memory, before it reads a large request body. Bodies
+without room wait in their sockets, in one queue for each size class. `UnsentReplies` counts the responses that clients
+have not read yet, and disconnects the slowest clients when there are too many.
+
 Pure: the time is an argument.
 """
 
@@ -14,8 +18,9 @@ from trizone.api.http.messages import HttpRequest
 SMALL_BODY_BYTES: Final = 64 << 10
 """A body up to this size is always read at once."""
 SIZE_CLASSES: Final = (256 << 10, 1 << 20, 4 << 20)
-"""Larger bodies wait with those of their class, so that the smaller ones pass."""
-ARRIVING_SECONDS, ARRIVED_SECONDS = 0.5, 3.0
+"""The boundaries between size classes. Each has its own queue and budget, so larger bodies never block smaller ones."""
+ARRIVING_SECONDS = 0.5
+ARRIVED_SECONDS = 3.0
 """How long a body keeps its room while it arrives, and then until its request starts. After that its client is slow or
 its table stuck, and others must not wait for it.
 """
@@ -25,19 +30,24 @@ which shows only when their bodies are read.
 """
 
 REPLY_BYTES_MAX: Final = 64 << 20
-"""Beyond this, requests with large replies wait, and stalled readers are disconnected. At three times this, any are."""
+"""The limit on unsent replies. Beyond it, requests with large replies wait, and stalled readers are disconnected.
+Beyond three times the limit, readers are disconnected even if they have not stalled.
+"""
 SLOW_READER_SECONDS: Final = 3.0
 """A reader has stalled if it has taken no byte for this long."""
 
 
 @dataclass(slots=True, eq=False)
 class _SizeClass:
-    passing: Reservation | None = None
+    """The granted and the waiting reservations for bodies of similar size. The dictionaries serve as ordered sets."""
+
+    passing: Reservation | None = None  # the last one that skipped the queue
     reserved_bytes: int = 0
     reserved: dict[Reservation, None] = field(default_factory=dict)  # oldest first
     waiting: dict[Reservation, None] = field(default_factory=dict)
 
     def may_be_passed(self, now: float) -> bool:
+        """Return whether a new body may skip the queue; see `PASS_AFTER_SECONDS`."""
         if not self.waiting or self.passing in self.reserved:
             return False
         return now - next(iter(self.waiting)).asked_at >= PASS_AFTER_SECONDS
@@ -61,12 +71,13 @@ class Reservation:
         return self.granted_at is None and not self.is_refused
 
     def has_lapsed(self, now: float) -> bool:
-        """Whether the room that was granted goes to the next body."""
-        return now - (self.granted_at or 0) >= (ARRIVED_SECONDS if self.has_arrived else ARRIVING_SECONDS)
+        """Return whether the granted room has expired, so that it goes to the next body."""
+        limit_s = ARRIVED_SECONDS if self.has_arrived else ARRIVING_SECONDS
+        return now - (self.granted_at or 0) >= limit_s
 
 
 class BodyIntake:
-    """Lets a few large bodies in at a time. The others stay in their sockets, for up to `wait_seconds`.
+    """Admission control for large bodies: a few are read at a time, and the others wait for up to `wait_seconds`.
 
     `arriving` is the bytes of all incomplete bodies; beyond `bytes_max` the connections refuse them.
     """
@@ -77,6 +88,7 @@ class BodyIntake:
         self.refused = 0
         self._wait_seconds = wait_seconds
         self._classes = [_SizeClass() for _ in range(len(SIZE_CLASSES) + 1)]
+        # The classes share half of the limit equally.
         self._class_bytes = max(1, bytes_max // (2 * len(self._classes)))
 
     @property
@@ -85,8 +97,13 @@ class BodyIntake:
         return sum(len(each.waiting) for each in self._classes)
 
     def ask(self, size: int, now: float, proceed: Callable[[], None]) -> Reservation | None:
-        """Room for a body, now or later. None if too many wait, each with its first bytes."""
-        size_class = self._classes[sum(size > limit for limit in SIZE_CLASSES)]
+        """Return a reservation for a body, either granted or waiting.
+
+        Return None if it would have to wait while incomplete bodies take half of `bytes_max`, because even a waiting
+        body holds its first bytes in memory.
+        """
+        class_index = sum(size > limit for limit in SIZE_CLASSES)
+        size_class = self._classes[class_index]
         reservation = Reservation(size, now, proceed, size_class)
         if not size_class.waiting and size_class.reserved_bytes < self._class_bytes:
             _grant(reservation, now)
@@ -100,13 +117,15 @@ class BodyIntake:
         return reservation
 
     def hand_on(self, room: Reservation, request: HttpRequest, now: Callable[[], float]) -> None:
-        """A body has arrived. Its request keeps the room until it starts."""
-        room.has_arrived, request.is_refused = True, room.is_refused
-        request.waited = (now() if room.granted_at is None else room.granted_at) - room.asked_at
+        """Transfer the room of a complete body to its request, which releases it when it starts."""
+        room.has_arrived = True
+        request.is_refused = room.is_refused
+        wait_ended_at = now() if room.granted_at is None else room.granted_at
+        request.waited = wait_ended_at - room.asked_at
         request.release = lambda: self.release(room, now())
 
     def release(self, reservation: Reservation, now: float) -> None:
-        """The body's request has started or ended, or its connection has. Calling it again does nothing."""
+        """End a reservation, and grant its room to waiting bodies. Calling it again does nothing."""
         size_class = reservation.size_class
         size_class.waiting.pop(reservation, None)
         if reservation in size_class.reserved:
@@ -121,11 +140,13 @@ class BodyIntake:
     def tick(self, now: float, *, has_stalled: bool = False) -> None:
         """Refuse the bodies that have waited too long. Take back the room of slow ones, unless the router was slow."""
         for size_class in self._classes:
-            for each in [each for each in size_class.waiting if now - each.asked_at >= self._wait_seconds]:
+            timed_out = [each for each in size_class.waiting if now - each.asked_at >= self._wait_seconds]
+            for each in timed_out:
                 del size_class.waiting[each]
                 each.is_refused = True
                 each.proceed()
-            for each in [each for each in size_class.reserved if each.has_lapsed(now) and not has_stalled]:
+            lapsed = [each for each in size_class.reserved if each.has_lapsed(now) and not has_stalled]
+            for each in lapsed:
                 self.release(each, now)
 
 
@@ -139,7 +160,7 @@ class SlowReader(Protocol):
     """A connection whose client has not read all replies."""
 
     def unwritten_bytes(self) -> int:
-        """What its socket has not taken yet."""
+        """Return the number of bytes that its socket has not taken yet."""
         ...
 
     def abort(self) -> None:
@@ -149,6 +170,8 @@ class SlowReader(Protocol):
 
 @dataclass(slots=True)
 class _Held:
+    """One connection's unsent replies: their bytes, its write buffer's size at the last tick, and when it last read."""
+
     size: int
     unwritten: int
     read_at: float
@@ -165,7 +188,7 @@ class UnsentReplies:
         self._readers: dict[SlowReader, _Held] = {}  # the one that has not read for longest first
 
     def hold(self, reader: SlowReader, size: int, now: float) -> None:
-        """The connection now holds `size` bytes of replies, which may be 0."""
+        """Record that the connection now holds `size` bytes of replies, which may be 0. This may disconnect readers."""
         held = self._readers.get(reader) or self._readers.setdefault(reader, _Held(0, reader.unwritten_bytes(), now))
         self.size += size - held.size
         held.size = size
@@ -177,20 +200,22 @@ class UnsentReplies:
 
     @property
     def is_overfull(self) -> bool:
-        """Whether not even a flow's first request with a large reply should start."""
+        """Whether no request with a large reply should start, not even the first one of its queue."""
         return self.size > 2 * self._bytes_max
 
     def tick(self, now: float) -> None:
         """Note who has read, and make room by disconnecting the clients that have stalled."""
         for reader, held in list(self._readers.items()):
-            before, held.unwritten = held.unwritten, reader.unwritten_bytes()
+            before = held.unwritten
+            held.unwritten = reader.unwritten_bytes()
             if held.unwritten < before:
                 held.read_at = now
-                self._readers[reader] = self._readers.pop(reader)
+                self._readers[reader] = self._readers.pop(reader)  # move it to the end
         while self.is_full and now - next(iter(self._readers.values())).read_at >= SLOW_READER_SECONDS:
             self._disconnect_first()
 
     def _disconnect_first(self) -> None:
+        """Disconnect the client that has not read for longest."""
         reader = next(iter(self._readers))
         self.size -= self._readers.pop(reader).size
         self.is_full = self.size > self._bytes_max

@@ -131,7 +131,8 @@ class HttpConnection(asyncio.BufferedProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
         """Release the connection. Pending responses are discarded."""
-        self._transport, self._parser = None, _NO_PARSER
+        self._transport = None
+        self._parser = _NO_PARSER
         _abandon(self.server, self._pending)
         self._pending.clear()
         self._release_body()
@@ -271,8 +272,11 @@ class HttpConnection(asyncio.BufferedProtocol):
         if len(self._pending) >= PIPELINED_MAX:
             self._update_reading()
         body = self._body[0] if len(self._body) == 1 else b"".join(self._body)
-        server, room, self._room = self.server, self._room, None
-        self._body, self._body_size = [], 0
+        server = self.server
+        room = self._room
+        self._room = None
+        self._body = []
+        self._body_size = 0
         if self._intake_bytes:
             self._release_body()
         received = HttpRequest(  # `sent` is None until the body is decompressed
@@ -383,7 +387,8 @@ class HttpConnection(asyncio.BufferedProtocol):
         self._body_size = self._intake_bytes = 0
         self._body = []
         if self._room is not None:
-            room, self._room = self._room, None
+            room = self._room
+            self._room = None
             self.server.intake.release(room, self.server.clock.boottime())
             self._update_reading()
 
@@ -403,7 +408,8 @@ class HttpConnection(asyncio.BufferedProtocol):
         held = self._body_size + (READ_AHEAD_BYTES if self._is_secure and size > SMALL_BODY_BYTES else 0)
         intake.arriving += held - self._intake_bytes
         self._intake_bytes = held
-        if needs_room := self._room is None and size > SMALL_BODY_BYTES:
+        needs_room = self._room is None and size > SMALL_BODY_BYTES
+        if needs_room:
             self._room = intake.ask(size, self.server.clock.boottime(), self._on_room_decided)
             self._update_reading()
         is_discarded = self._room is not None and self._room.is_refused
@@ -420,7 +426,8 @@ class HttpConnection(asyncio.BufferedProtocol):
     def _count_unsent(self) -> None:
         """Report the bytes of responses that this connection holds. The server may disconnect slow readers."""
         behind = sum(len(exchange.answer.body) for exchange in self._pending if exchange.answer is not None)
-        if (unsent := self._unwritten + behind) != self._unsent:
+        unsent = self._unwritten + behind
+        if unsent != self._unsent:
             self._unsent = unsent
             self.server.replies.hold(self, unsent, self.server.clock.boottime())
 
@@ -441,8 +448,9 @@ class HttpConnection(asyncio.BufferedProtocol):
             self._transport.abort()
 
     def _feed(self, data: bytes | memoryview) -> None:
-        """Parse input. Upgrade offers (h2c, from Java's client) are declined: the parser would stop at one, so it gets
-        the request again without the offer.
+        """Parse input, and decline offers to upgrade the protocol (h2c, from Java's client).
+
+        The parser stops at such an offer, so a new parser gets the request again without it.
         """
         while True:
             try:
@@ -451,8 +459,10 @@ class HttpConnection(asyncio.BufferedProtocol):
             except httptools.HttpParserUpgrade as upgrade:
                 if self._parser.get_method() == b"CONNECT":
                     raise httptools.HttpParserError("no proxy") from None
-                method, version = self._parser.get_method(), self._parser.get_http_version()
-                data = head_without_offer(method, version, self._target, self._headers) + data[upgrade.args[0] :]
+                method = self._parser.get_method()
+                version = self._parser.get_http_version()
+                head_end = upgrade.args[0]
+                data = head_without_offer(method, version, self._target, self._headers) + data[head_end:]
                 self._parser = httptools.HttpRequestParser(self)
 
     def _update_reading(self) -> None:

@@ -1,4 +1,7 @@
-"""HTTP content codings: decompressing request bodies and compressing response bodies."""
+"""Decompresses request bodies and compresses response bodies, in the HTTP content codings gzip and deflate.
+
+Functions that return `Steps` are generators that pause between slices of work, so that other requests can run.
+"""
 
 from __future__ import annotations
 
@@ -22,16 +25,18 @@ COMPRESSED_SIZE_MIN = 4096
 """Shorter responses stay plain. DynamoDB starts at about 5 kB (aio-libs/aiobotocore#57)."""
 
 FIRST_ACCEPT_ENCODING = b"x-trizone-first-accept-encoding"
-"""DynamoDB reads only the first of several such headers. A signature covers them all, so it is also kept apart."""
+"""An internal header with the first of several Accept-Encoding headers, the only one that DynamoDB reads.
+The merged header must stay too, because a signature covers them all.
+"""
 
 _LEVEL = 1  # compression runs on the event loop, so speed counts more than size
 _OFFER = re.compile(rb"(gzip|deflate|identity|\*)\s*(?:;\s*q\s*=\s*([01](?:\.\d{0,3})?))?")
 
 
 def accepted_coding(accept_encoding: bytes) -> bytes | None:
-    """The coding that an Accept-Encoding header prefers (RFC 9110, 12.5.3), None for no compression.
+    """Return the coding that an Accept-Encoding header prefers (RFC 9110, 12.5.3), or None for no compression.
 
-    Of equal ones DynamoDB takes the first.
+    Among codings of equal weight, DynamoDB takes the first.
     """
     offers = (_OFFER.fullmatch(offer.strip()) for offer in accept_encoding.lower().split(b","))
     weights = {offer[1]: float(offer[2] or 1) for offer in offers if offer}
@@ -42,7 +47,7 @@ def accepted_coding(accept_encoding: bytes) -> bytes | None:
 
 
 def compress(body: bytes, coding: bytes) -> bytes:
-    """The body in a coding that `accepted_coding` returned."""
+    """Compress the body in a coding that `accepted_coding` returned."""
     return isal_zlib.compress(body, _LEVEL, WINDOWS[coding])
 
 
@@ -54,7 +59,7 @@ def compress_in_steps(body: bytes, coding: bytes) -> Steps[bytes]:
 
 
 def decompress(body: bytes, codings: bytes, size_max: int) -> bytes | None:
-    """The body without the codings of its Content-Encoding header; None if one is unknown or does not fit the body.
+    """Undo the codings of a Content-Encoding header. Return None if one is unknown or the body is invalid.
 
     Stops once the result is longer than `size_max`.
     """
@@ -79,14 +84,17 @@ def _inflated(body: bytes, window: int | None, size_max: int) -> Steps[bytes | N
     if window is None:
         return None
     parts: list[bytes] = []
-    room, unread, pending = size_max + 1, memoryview(body), b""
+    room = size_max + 1  # output bytes left; the extra one shows that the result is too long
+    unread = memoryview(body)
+    pending = b""  # input taken from `unread` that no inflater has consumed yet
     for _ in range(GZIP_MEMBERS_MAX):
         inflater = zlib.decompressobj(window)
         while not inflater.eof:
             if parts:
                 yield
             if not pending:
-                pending, unread = bytes(unread[:SLICE_BYTES]), unread[SLICE_BYTES:]
+                pending = bytes(unread[:SLICE_BYTES])
+                unread = unread[SLICE_BYTES:]
             try:
                 parts.append(inflater.decompress(pending, min(room, SLICE_BYTES)))
             except zlib.error:

@@ -1,4 +1,4 @@
-"""Which web pages may call the router from within a browser: cross-origin resource sharing (CORS).
+"""Decides which web pages may call the router from within a browser: cross-origin resource sharing (CORS).
 
 A browser sends the page's origin, and exposes the response only if the response allows that origin. See
 https://fetch.spec.whatwg.org/#http-cors-protocol. That does not stop a page whose own host name resolves to the router
@@ -38,11 +38,17 @@ class CrossOrigin:
         self._origins = frozenset(origin.lower().encode() for origin in origins)
 
     def guarding(self, handle: _Handle) -> _Handle:
-        """`handle` for all requests but those of pages that are not allowed."""
+        """Wrap `handle` so that requests from web pages that are not allowed get status 403."""
 
         def guarded(request: HttpRequest, respond: Respond) -> None:
             origin = request.headers.get(b"origin")
-            if (request.method == b"POST" or self._may_get(request)) if origin is None else self._allows(origin):
+            if origin is not None:
+                is_allowed = self._allows(origin)
+            elif request.method == b"POST":  # a browser sends an Origin with every POST
+                is_allowed = True
+            else:
+                is_allowed = self._may_get(request)
+            if is_allowed:
                 handle(request, respond)
             else:
                 respond(refusal(403, _REFUSED, "AccessDeniedException"))
@@ -53,7 +59,11 @@ class CrossOrigin:
         return origin.lower() in self._origins or bool(_THIS_MACHINE.fullmatch(origin))
 
     def _may_get(self, request: HttpRequest) -> bool:
-        """A browser names no origin in a GET of an image, or of the page's own host. Programs may use any host name."""
+        """Return whether a request that is not a POST and has no Origin header is allowed.
+
+        A browser names no origin in a GET of an image, or of the page's own host. So its Host must be an IP address or
+        an allowed name. Other programs may use any host name.
+        """
         headers = request.headers
         if request.target.partition(b"?")[0] == b"/":
             return True
@@ -65,7 +75,7 @@ class CrossOrigin:
         return bool(_ADDRESS.fullmatch(host)) or self._allows(b"http://" + host) or self._allows(b"https://" + host)
 
     def lines(self, request: Mapping[bytes, bytes], *, preflight: bool) -> bytes:
-        """The response header lines for a request with an Origin header; none if the origin is not allowed.
+        """Return the response's CORS header lines for a request with an Origin, or none if that is not allowed.
 
         A preflight (OPTIONS) request is granted all the headers that it asks for.
         """
@@ -89,7 +99,10 @@ class CrossOrigin:
 
 
 def _may_be_browser(headers: Mapping[bytes, bytes]) -> bool:
-    """A page can change Accept-Language and User-Agent. It can neither remove the first nor set a Sec- header."""
+    """Return whether the headers could come from a browser.
+
+    A page can change Accept-Language and User-Agent. It can neither remove the first nor set a Sec- header.
+    """
     if b"sec-fetch-mode" in headers and b"sec-fetch-site" not in headers:
         return False  # Node's fetch; a browser sends both or neither
     agent = headers.get(b"user-agent", b"")

@@ -44,7 +44,8 @@ class HttpExchange:
 
     def respond(self, answer: HttpResponse) -> None:
         """Store the response, which is written after all earlier ones. `NO_REPLY` aborts the connection instead."""
-        self.answer, self.request = answer, None
+        self.answer = answer
+        self.request = None
         if answer is NO_REPLY:
             self._connection.abort()
         else:

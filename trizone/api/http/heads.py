@@ -1,31 +1,36 @@
-"""Measures and rewrites the head of an HTTP request. Pure."""
+"""Measures and rewrites the head of an HTTP request: its request line and its headers, named in lower case. Pure."""
 
 from __future__ import annotations
 
 from trizone.api.http.content_coding import FIRST_ACCEPT_ENCODING
 
+_SEPARATOR_BYTES = len(b": \r\n")
+
 
 def head_without_offer(method: bytes, version: str, target: bytes, headers: dict[bytes, bytes]) -> bytes:
-    """The head again, without its offer of another protocol."""
+    """Encode the head without the headers that offer an upgrade to another protocol."""
     lines = [b"%b %b HTTP/%b" % (method, target, version.encode())]
     offer = (b"connection", b"upgrade", b"http2-settings")
-    lines += [b"%b: %b" % header for header in headers.items() if header[0] not in offer]
+    lines += [b"%b: %b" % (name, value) for name, value in headers.items() if name not in offer]
     return b"\r\n".join(lines) + b"\r\n\r\n"
 
 
 def joined(headers: dict[bytes, bytes], name: bytes, value: bytes) -> bytes:
-    """The list of a repeated header's values. Notes the first Accept-Encoding in `headers`."""
+    """Return the header's earlier value and this one, joined by a comma.
+
+    For Accept-Encoding, also store the first value in `headers`, because DynamoDB reads only that one.
+    """
     if name == b"accept-encoding":
         headers.setdefault(FIRST_ACCEPT_ENCODING, headers[name])
     return headers[name].strip() + b"," + value.strip()
 
 
 def size_of_head(target: bytes, headers: dict[bytes, bytes]) -> int:
-    """The bytes of the target and the header lines."""
-    return len(target) + sum(len(name) + len(value) + 4 for name, value in headers.items())
+    """Return the size in bytes of the target and the header lines."""
+    return len(target) + sum(len(name) + len(value) + _SEPARATOR_BYTES for name, value in headers.items())
 
 
 def announced(headers: dict[bytes, bytes]) -> int:
-    """The Content-Length; 0 if there is none."""
+    """Return the Content-Length, or 0 if it is missing or not a number."""
     length = headers.get(b"content-length", b"").strip()
     return int(length) if length.isdigit() else 0

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 _HTML: Final = re.compile(rb"(?:^|,)\s*text/html\s*(?:$|,|;(?!\s*q=0[.0]*\s*(?:$|,)))", re.IGNORECASE)
+"""Matches text/html in an Accept header, unless its weight is 0."""
 _PAGE: Final = """<!doctype html>
 <html lang="en"><title>Trizone</title><link rel="icon" href="data:,">
 <meta name="viewport" content="width=device-width, initial-scale=1"><meta name="color-scheme" content="light dark">
@@ -24,12 +25,15 @@ pre { padding: 1rem; border-radius: 8px; background: #8882; white-space: pre-wra
 
 
 def is_browser(headers: Mapping[bytes, bytes]) -> bool:
-    """Whether the client accepts HTML by name. Java's HttpURLConnection does so by default, also in health checks."""
+    """Return whether the client is a browser, which lists text/html in its Accept header.
+
+    Java's HttpURLConnection is excluded, because it does so by default, also in health checks.
+    """
     return bool(_HTML.search(headers.get(b"accept", b""))) and not headers.get(b"user-agent", b"").startswith(b"Java")
 
 
 def landing_page(headers: Mapping[bytes, bytes], console_url: str) -> bytes:
-    """A link to the console, or the command that starts one."""
+    """Return the page, with a link to the console or else the command that starts one."""
     if console_url:
         return f'{_PAGE}<a href="{html.escape(console_url)}" autofocus>Open the console</a>'.encode()
     host = html.escape(shlex.quote(headers.get(b"host", b"127.0.0.1:8000").decode("latin-1")))

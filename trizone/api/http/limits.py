@@ -19,13 +19,13 @@ class Limits:
         self._per_address = connections_per_address
         self._rate = requests_per_second
         self.by_rate = requests_per_second > 0
-        self._open: dict[str, int] = {}
-        self._all = 0
+        self._open: dict[str, int] = {}  # open connections by address
+        self._all = 0  # open connections in total
         self._buckets: dict[str, tuple[float, float]] = {}  # (tokens, time of the last update)
         self.refused = {"connection": 0, "request": 0}
 
     def opened(self, address: str) -> bool:
-        """Count a connection; False when there are too many, and then it is not counted."""
+        """Count a new connection and return True, or return False if it would exceed a limit."""
         count = self._open.get(address, 0)
         if 0 < self._connections <= self._all or 0 < self._per_address <= count:
             self.refused["connection"] += 1
@@ -35,7 +35,7 @@ class Limits:
         return True
 
     def closed(self, address: str) -> None:
-        """A connection that was counted is gone."""
+        """Stop counting a connection that `opened` has accepted."""
         self._all -= 1
         count = self._open[address] - 1
         if count:
@@ -44,7 +44,7 @@ class Limits:
             del self._open[address]
 
     def take(self, address: str, now: float) -> bool:
-        """Whether the address may make another request. Call it only if a rate limit is set."""
+        """Take a token for one request, and return whether there was one. Call it only if a rate limit is set."""
         left, since = self._buckets.get(address, (float(self._rate), now))
         left = min(float(self._rate), left + (now - since) * self._rate)
         if left < 1:
@@ -57,7 +57,10 @@ class Limits:
 
 
 def client_of(peer: object) -> tuple[str, str]:
-    """From a socket's peer name: the address as policies see it, and the one that limits count by."""
+    """Return the client's address for policies and its key for limits, given a socket's peer name.
+
+    Both are "" if the peer has no IP address.
+    """
     if not isinstance(peer, tuple) or not peer or not isinstance(peer[0], str):
         return "", ""
     text = peer[0].partition("%")[0]

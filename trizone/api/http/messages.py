@@ -1,4 +1,7 @@
-"""HTTP requests and responses as the server and the gateway exchange them."""
+"""Defines the requests and responses that the HTTP server exchanges with its handler, such as a router's gateway.
+
+It also answers the requests that belong to no API, such as the health check `GET /`.
+"""
 
 from __future__ import annotations
 
@@ -17,45 +20,39 @@ HTML = b"text/html; charset=utf-8"
 TEXT = b"text/plain"
 CLUSTER_HEADER = "x-trizone-cluster"
 STRICT_HEADER = "x-trizone-strict"
-"""In the answer to `GET /` of a router with the setting `strict`, for rules that clients apply."""
+"""Tells clients, in the response to `GET /`, that the setting `strict` is on. They apply some of its rules."""
 HEALTH_HEADER = "x-trizone-health"
 """Asks for status 200 from `GET /` even where the router imitates DynamoDB Local."""
 NOT_FOUND_BODY = b"<UnknownOperationException/>\n"
 
 
 class HttpRequest(msgspec.Struct):
-    """An HTTP request with its complete, decompressed body. Header names are in lower case.
-
-    `sent` is the raw body if it differs from `body`. `address` is the client's, or "". `secure` means HTTPS.
-
-    The other fields tell the gateway of overload: the seconds for which the request has `waited`, whether it
-    `is_refused`, and whether its client `has_left`. The gateway sets `request_id`. It `is_answered` while a finished
-    response is held back.
-    """
+    """An HTTP request with its complete, decompressed body. Header names are in lower case."""
 
     method: bytes
     target: bytes
     headers: Mapping[bytes, bytes]
     body: bytes
-    sent: bytes | None = None
-    address: str = ""
-    secure: bool = False
-    waited: float = 0.0
-    is_refused: bool = False
-    has_left: bool = False
-    request_id: str = ""
-    release: Callable[[], None] | None = None
-    is_answered: bool = False
+    sent: bytes | None = None  # the body as received, if it was compressed
+    address: str = ""  # of the client, if known
+    secure: bool = False  # it came over HTTPS
+    waited: float = 0.0  # seconds spent waiting because of overload
+    is_refused: bool = False  # the handler must answer that the server is overloaded
+    has_left: bool = False  # the client has gone
+    request_id: str = ""  # set by the gateway
+    release: Callable[[], None] | None = None  # ends a large body's reservation in `buffers.BodyIntake`
+    is_answered: bool = False  # its response is finished, but held back
 
     def leave_intake(self) -> None:
-        """The request no longer waits, so another large body may be read."""
+        """Release the memory reserved for the body once the request stops waiting, so that another may be read."""
         if self.release is not None:
-            release, self.release = self.release, None
+            release = self.release
+            self.release = None
             release()
 
 
 def may_be_retry(headers: Mapping[bytes, bytes]) -> bool:
-    """Whether an SDK may have sent this request before. They number their attempts in `amz-sdk-request`."""
+    """Return whether an SDK may have sent this request before. SDKs number their attempts in `amz-sdk-request`."""
     attempt = headers.get(b"amz-sdk-request")
     if attempt is None:
         return b"amz-sdk-invocation-id" in headers
@@ -92,7 +89,7 @@ def with_reason(answer: HttpResponse, error: ApiError) -> HttpResponse:
 
 
 def cluster_tag(cluster_id: str) -> str:
-    """The value of `CLUSTER_HEADER`, by which a command recognises its cluster before it signs a request."""
+    """Return the value of `CLUSTER_HEADER`, by which a command recognises its cluster before it signs a request."""
     return hashlib.sha256(cluster_id.encode()).hexdigest()[:16]
 
 

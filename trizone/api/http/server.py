@@ -25,11 +25,14 @@ REQUEST_SECONDS = 30
 """The timeout for receiving a whole request, and for the client to read a response."""
 IDLE_SECONDS = 300
 TICK = 1.0
+"""Seconds between two checks of the timeouts."""
 STALL_SECONDS = 0.5
 """A tick that is this late shows a stall of the router, as when it parses one of the largest bodies."""
 WAIT_SECONDS = 20.0
-SMALL_READ_BYTES, LARGE_READ_BYTES = 16 << 10, 256 << 10
-"""How much is read from a socket at once. Only a body that has its room is read in large parts."""
+"""How long a large body may wait for memory before its request is refused."""
+SMALL_READ_BYTES = 16 << 10
+LARGE_READ_BYTES = 256 << 10
+"""How much is read from a socket at once. Only a body with reserved memory is read in large parts."""
 
 
 class HttpServer:
@@ -65,27 +68,27 @@ class HttpServer:
         self.small_buffer = self.large_buffer[:SMALL_READ_BYTES]
         self.headers_max = headers_max
         self.body_max = body_max
-        self.now = 0
+        self.now = 0  # the clock of timeouts: whole seconds as of the last tick, without stalls
         self._stalled_s = 0.0
-        self.preamble = b""
+        self.preamble = b""  # the Server and Date header lines
         self.clock = clock
         self._request_seconds = request_seconds
         self._idle_seconds = idle_seconds
         self._connections: set[HttpConnection] = set()
         self._closing = False
-        self._gone = asyncio.Event()
+        self._gone = asyncio.Event()  # set when the last connection of a closing server has ended
         self._timer: asyncio.TimerHandle | None = None
         self.tick()
 
     def __call__(self) -> HttpConnection:
-        """The asyncio protocol factory for new connections."""
+        """Create a connection. The server is asyncio's protocol factory."""
         if self._timer is None:
             self._arm()
         return HttpConnection(self)
 
     @property
     def connections(self) -> int:
-        """Open connections."""
+        """The number of open connections."""
         return len(self._connections)
 
     def tick(self, stalled_s: float = 0.0) -> None:
@@ -130,10 +133,12 @@ class HttpServer:
             self._gone.set()
 
     def _arm(self) -> None:
+        """Schedule the next tick."""
         loop = asyncio.get_running_loop()
         self._timer = loop.call_later(TICK, self._ring, loop.time() + TICK)
 
     def _ring(self, due: float) -> None:
+        """Run the tick that was `due`, counting a long delay as a stall, and schedule the next."""
         late_s = asyncio.get_running_loop().time() - due
         self.tick(late_s if late_s >= STALL_SECONDS else 0.0)
         self._arm()
