@@ -23,7 +23,7 @@ from trizone.api.http.bodies import encode, refusal, too_large
 from trizone.api.http.buffers import SMALL_BODY_BYTES, BodyIntake, Reservation, UnsentReplies
 from trizone.api.http.cross_origin import CrossOrigin
 from trizone.api.http.exchange import HttpExchange
-from trizone.api.http.heads import announced, head_without_offer, joined, size_of_head
+from trizone.api.http.heads import content_length, head_without_upgrade, merge_repeated_header, size_of_head
 from trizone.api.http.limits import Limits, client_of
 from trizone.api.http.messages import Handle, HttpRequest, HttpResponse, may_be_retry
 from trizone.cluster.net.tls_transport import READ_AHEAD_BYTES, PacedTlsTransport
@@ -218,7 +218,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         name = name.lower()
         headers = self._headers
         if name in headers:
-            value = joined(headers, name, value)
+            value = merge_repeated_header(headers, name, value)
         headers[name] = value
 
     def cross_origin_lines(self) -> bytes:
@@ -235,7 +235,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         # A count of 0 proves nothing: an earlier request in the same read has reset it.
         if not 0 < self._head_bytes <= headers_max and size_of_head(self._target, self._headers) > headers_max:
             self._reject(refusal(400, "The headers are too long."))
-        elif b"expect" in self._headers and announced(self._headers) <= self.server.body_max:
+        elif b"expect" in self._headers and content_length(self._headers) <= self.server.body_max:
             self._send_continue()
 
     def on_body(self, body: bytes) -> None:
@@ -400,7 +400,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         from that limit, because no more of it is kept.
         """
         intake = self.server.intake
-        size = announced(self._headers) or (UNKNOWN_BODY_BYTES if self._body_size > SMALL_BODY_BYTES else 0)
+        size = content_length(self._headers) or (UNKNOWN_BODY_BYTES if self._body_size > SMALL_BODY_BYTES else 0)
         if size > self.server.body_max and self._room is None and b"content-length" in self._headers:
             self._reject(too_large())
             return
@@ -462,7 +462,7 @@ class HttpConnection(asyncio.BufferedProtocol):
                 method = self._parser.get_method()
                 version = self._parser.get_http_version()
                 head_end = upgrade.args[0]
-                data = head_without_offer(method, version, self._target, self._headers) + data[head_end:]
+                data = head_without_upgrade(method, version, self._target, self._headers) + data[head_end:]
                 self._parser = httptools.HttpRequestParser(self)
 
     def _update_reading(self) -> None:

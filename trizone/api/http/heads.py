@@ -7,7 +7,7 @@ from trizone.api.http.content_coding import FIRST_ACCEPT_ENCODING
 _SEPARATOR_BYTES = len(b": \r\n")
 
 
-def head_without_offer(method: bytes, version: str, target: bytes, headers: dict[bytes, bytes]) -> bytes:
+def head_without_upgrade(method: bytes, version: str, target: bytes, headers: dict[bytes, bytes]) -> bytes:
     """Encode the head without the headers that offer an upgrade to another protocol."""
     lines = [b"%b %b HTTP/%b" % (method, target, version.encode())]
     offer = (b"connection", b"upgrade", b"http2-settings")
@@ -15,7 +15,7 @@ def head_without_offer(method: bytes, version: str, target: bytes, headers: dict
     return b"\r\n".join(lines) + b"\r\n\r\n"
 
 
-def joined(headers: dict[bytes, bytes], name: bytes, value: bytes) -> bytes:
+def merge_repeated_header(headers: dict[bytes, bytes], name: bytes, value: bytes) -> bytes:
     """Return the header's earlier value and this one, joined by a comma.
 
     For Accept-Encoding, also store the first value in `headers`, because DynamoDB reads only that one.
@@ -30,7 +30,7 @@ def size_of_head(target: bytes, headers: dict[bytes, bytes]) -> int:
     return len(target) + sum(len(name) + len(value) + _SEPARATOR_BYTES for name, value in headers.items())
 
 
-def announced(headers: dict[bytes, bytes]) -> int:
+def content_length(headers: dict[bytes, bytes]) -> int:
     """Return the Content-Length, or 0 if it is missing or not a number."""
     length = headers.get(b"content-length", b"").strip()
     return int(length) if length.isdigit() else 0
