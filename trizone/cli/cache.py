@@ -36,6 +36,7 @@ _FLAGS = {
     "--certificate": ("dax_certificate", "FILE", "serve daxs:// with this PEM certificate (default: none)"),
     "--key": ("dax_key", "FILE", "read the certificate's private key from this PEM file (default: none)"),
 }
+"""The options that start a cache, each with its setting, its metavar and its help text."""
 _COMMANDS = {
     "flush": "forget all cached items and queries",
     "advance": "move the cache's clock forward, so that entries expire",
@@ -44,7 +45,7 @@ _COMMANDS = {
 
 
 class _CacheAddress(NamedTuple):
-    """`region` and `authorities` are empty where only the environment can tell."""
+    """How to reach a cache. If `region` or `authorities` (a CA file) is empty, the AWS variables supply it."""
 
     endpoint: Endpoint
     region: str = ""
@@ -76,6 +77,7 @@ def define_cache(cache: Parser) -> None:
 
 
 def _serve(arguments: argparse.Namespace) -> None:
+    """Run a cache in this process, passing the options to it as environment variables."""
     for setting, _, _ in _FLAGS.values():
         if (value := getattr(arguments, setting)) is not None:
             os.environ[f"TRIZONE_{setting.upper()}"] = str(value)
@@ -111,6 +113,7 @@ def _dax_url(text: str) -> Endpoint:
 
 
 def _control(arguments: argparse.Namespace) -> None:
+    """Send `flush`, `advance` or `statistics` to the running caches, and print the result."""
     from trizone.cache.control import CacheCommand, dax_signature, send_command
     from trizone.cli.report import print_json
     from trizone.toolkit.client.dynamo_client import trusting
@@ -128,7 +131,8 @@ def _control(arguments: argparse.Namespace) -> None:
         command = CacheCommand(arguments.action, arguments.seconds)
         if key := variable("ACCESS_KEY_ID"):
             region = region or variable("REGION") or variable("DEFAULT_REGION") or "us-east-1"
-            secret, token = variable("SECRET_ACCESS_KEY"), variable("SESSION_TOKEN")
+            secret = variable("SECRET_ACCESS_KEY")
+            token = variable("SESSION_TOKEN")
             command.signature = dax_signature(key, secret, token, region, time.time())
         tls = trusting(authorities or variable("CA_BUNDLE")) if scheme == "daxs" else None
         statistics = send_command(host, port, tls, command)
@@ -140,7 +144,8 @@ def _control(arguments: argparse.Namespace) -> None:
         print_json(statistics)
     else:
         for name, value in statistics.items():
-            for operation, count in sorted(value.items()) if isinstance(value, dict) else [("", value)]:
+            counts = sorted(value.items()) if isinstance(value, dict) else [("", value)]
+            for operation, count in counts:
                 print(f"{name.replace('_', ' '):<14}{operation:<24}{count:>14,}")
 
 
@@ -156,12 +161,15 @@ def _caches(arguments: argparse.Namespace) -> list[_CacheAddress]:
         endpoint = parse_endpoint(settings.listen.replace("0.0.0.0:", "127.0.0.1:"))
         return [_CacheAddress(endpoint._replace(scheme="daxs" if settings.dax_key else "dax"), settings.region)]
     runs = [(each.path, each.run_file()) for each in clusters_in(Path(target)) if each.in_use()]
-    caches = [
-        _CacheAddress(_dax_url(f"dax{'s' * each.https}://{each.address}"), each.region, f"{path}/{FOLDER}/ca.pem")
-        for path, run in runs
-        for each in (run.processes if run else ())
-        if each.role == "cache"
-    ]
+    caches = []
+    for path, run in runs:
+        if not run:
+            continue
+        for process in run.processes:
+            if process.role == "cache":
+                scheme = "daxs" if process.https else "dax"
+                endpoint = _dax_url(f"{scheme}://{process.address}")
+                caches.append(_CacheAddress(endpoint, process.region, f"{path}/{FOLDER}/ca.pem"))
     if not caches:
         raise CommandError(f"No cache runs in {target}; start one with trizone up --dax, or name one with --dax.", 1)
     return caches

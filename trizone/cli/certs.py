@@ -68,6 +68,7 @@ def define_certs(certs: Parser) -> None:
 
 
 def _authority(arguments: argparse.Namespace) -> None:
+    """Create the certificate authority, for `trizone certs init`."""
     directory: Path = arguments.directory
     if (directory / "ca.pem").exists():
         if arguments.keep:

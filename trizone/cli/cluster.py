@@ -49,13 +49,15 @@ def _init(arguments: argparse.Namespace) -> None:
 
 
 def _make_admin(folder: Path, random: SystemRandom) -> None:
-    """Create the routers' credentials file with an admin user, and the key that encrypts other users' secrets in the
-    catalog. Keeps the files of an interrupted run. Raises CommandError.
+    """Create the routers' credentials file with an admin user, and the key that encrypts other users' secrets.
+
+    Files left by an interrupted run are kept. Raises CommandError.
     """
     from trizone.cluster.security.secrets import SecretError, make_key_file
     from trizone.toolkit.client.users import random_credentials
 
-    file, key_file = folder / "admin.toml", folder / "access-keys.key"
+    file = folder / "admin.toml"
+    key_file = folder / "access-keys.key"
     access_key, secret = random_credentials("TRIZ", random)
     if not file.exists():
         _write(

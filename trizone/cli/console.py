@@ -1,4 +1,4 @@
-"""`trizone console`."""
+"""Defines and runs `trizone console`, which serves the web console for a cluster that is already running."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ def define_console(console: Parser) -> None:
 
 
 def _console(arguments: argparse.Namespace) -> None:
+    """Find the cluster's endpoint and region, and serve the console until Ctrl-C."""
     from trizone.console.session import ConsoleSession
     from trizone.operator_tools.launcher.console import ConsoleListener, check_installed
 

@@ -96,6 +96,7 @@ def _advance(arguments: argparse.Namespace) -> None:
 
 
 def _ask(arguments: argparse.Namespace, path: str, request: object, kind: type[_Reply]) -> _Reply:
+    """Send a control request to the test server, for --key if given, and decode the reply as `kind`."""
     from trizone.toolkit.client.router_client import COMMAND_TIMEOUT_S  # stop and logs need no client
 
     router = connect(locate(arguments), {"AWS_ACCESS_KEY_ID": ""}).router  # a signature would choose a key
@@ -110,6 +111,7 @@ def _key(text: str) -> str:
 
 
 def _duration(text: str) -> float:
+    """Convert a duration such as "90" or "15m" to seconds."""
     if found := re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?) ?([smhd]?)", text):
         return float(found[1]) * _UNIT_SECONDS[found[2]]
     raise argparse.ArgumentTypeError(f"{text!r} is not a time, such as 90, 15m, 2h or 30d")

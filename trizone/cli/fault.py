@@ -1,4 +1,4 @@
-"""`trizone fault add`, `list` and `clear`."""
+"""Defines and runs `trizone fault add`, `list` and `clear`, which inject faults into a running cluster."""
 
 from __future__ import annotations
 
@@ -27,6 +27,7 @@ def _key_attribute(text: str) -> tuple[str, str]:
     return name, value
 
 
+# The arguments of `add_argument` for the faults' options. `KINDS` says which fault has which option.
 _OPTIONS: dict[str, dict[str, Any]] = {
     **{name: {"metavar": "NAME"} for name in ("table", "index", "operation", "node", "zone", "process", "peer")},
     **{name: {"metavar": "N", "type": int} for name in ("items", "next")},
@@ -60,9 +61,9 @@ def define_fault(fault: Parser) -> None:
                 )
             else:
                 details: dict[str, Any] = {"help": kind.help_of(option), "required": option in kind.required}
-                (either if option in kind.either else add).add_argument(
-                    f"--{option}", **details | _OPTIONS.get(option, {})
-                )
+                details |= _OPTIONS.get(option, {})
+                group = either if option in kind.either else add
+                group.add_argument(f"--{option}", **details)
         add_target(add, url=parse_endpoint)
         add.set_defaults(run=partial(_run, _add))
 
@@ -82,6 +83,7 @@ def define_fault(fault: Parser) -> None:
 
 
 def _run(action: Callable[[RouterClient, argparse.Namespace], None], arguments: argparse.Namespace) -> None:
+    """Call `action` with a client of the cluster's router, and turn its errors into exit code 1."""
     router = client_for(arguments).router
     try:
         action(router, arguments)
@@ -96,7 +98,8 @@ def _add(router: RouterClient, arguments: argparse.Namespace) -> None:
         options["key"] = dict(pairs)
         if len(options["key"]) < len(pairs):
             raise CommandError("--key names an attribute twice; add one fault for each key.")
-    (status,) = router.faults("GET", router.add_fault(arguments.kind, **options))
+    fault_id = router.add_fault(arguments.kind, **options)
+    (status,) = router.faults("GET", fault_id)
     print(f"Fault {status.id} is {'set' if status.active else 'done'}: {printable(str(status.fault))}")
 
 
@@ -118,4 +121,5 @@ def _list(router: RouterClient, arguments: argparse.Namespace) -> None:
 
 
 def _clear(router: RouterClient, arguments: argparse.Namespace) -> None:
-    print(f"Cleared {counted(len(router.faults('DELETE', arguments.id)), 'fault')}.")
+    cleared = router.faults("DELETE", arguments.id)
+    print(f"Cleared {counted(len(cleared), 'fault')}.")

@@ -1,4 +1,4 @@
-"""Prints jobs: a table with progress bars for people, JSON for programs."""
+"""Prints a cluster's background jobs, such as splits, for `trizone jobs`: as a table or as JSON."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _COLUMNS = ("job", "kind", "subject", "state", "progress", "seconds", "note")
 _CLEAR_SCREEN = "\x1b[H\x1b[J"
 
 RegionJobs = Mapping[str, Mapping[str, Job]]
-"""By region and id."""
+"""Jobs by region, and then by job id."""
 
 
 def show_jobs(regions: RegionJobs, *, as_json: bool, everything: bool) -> None:
@@ -29,14 +29,15 @@ def show_jobs(regions: RegionJobs, *, as_json: bool, everything: bool) -> None:
             continue
         if len(regions) > 1:
             print(f"region {region}")
-        shown = ordered if everything else ordered[: sum(job.running for job in jobs.values()) + ENDED_SHOWN]
+        running = sum(job.running for job in jobs.values())
+        shown = ordered if everything else ordered[: running + ENDED_SHOWN]
         print_table(_COLUMNS, _rows(shown), if_empty="no jobs")
         if len(shown) < len(ordered):
             print(f"\n--all shows {len(ordered) - len(shown)} more.")
 
 
 def watch_jobs(read: Callable[[], RegionJobs], *, as_json: bool, everything: bool) -> None:
-    """Return once no job runs. A terminal shows the progress, other output only the final state."""
+    """Poll the jobs until none runs. A terminal shows the progress, other output only the final state."""
     live = sys.stdout.isatty() and not as_json
     while True:
         regions = read()
@@ -71,6 +72,7 @@ def job_summary(job_id: str, job: Job) -> dict[str, object]:
 def _rows(jobs: Sequence[tuple[str, Job]]) -> Iterator[Sequence[object]]:
     for job_id, job in jobs:
         progress = progress_bar(job.fraction) if sys.stdout.isatty() else f"{int(job.fraction * 100)}%"
-        seconds = max(0, round((time.time() if job.running else job.ended) - job.started))
+        end = time.time() if job.running else job.ended
+        seconds = max(0, round(end - job.started))
         state = Styled(job.state.lower(), _COLOURS.get(job.state, ""))
         yield job_id, job.kind, job.subject, state, progress, seconds, job.note

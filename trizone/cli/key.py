@@ -1,4 +1,7 @@
-"""`trizone key`: the keys in the file of encryption at rest. A running cluster notices changes by itself."""
+"""Defines and runs `trizone key`, which edits the file of master keys for encryption at rest.
+
+The file's first key is the default key. A running cluster notices changes by itself.
+"""
 
 from __future__ import annotations
 
@@ -35,6 +38,7 @@ from trizone.toolkit.terminal.arguments import Parser
 from trizone.toolkit.terminal.text import print_table
 
 VERSIONS_FILE = "key-versions.json"
+"""The file in a data directory that lists a hash of each key version that the key file is known to have had."""
 Action = Callable[[argparse.Namespace, Path], None]
 
 
@@ -49,7 +53,8 @@ def define_key(key: Parser) -> None:
 
     create = add("create", _create, "add a key, which tables name as alias/NAME; without a name, make a new --file")
     create.add_argument("name", nargs="?", metavar="NAME", help="the new key's name")
-    add("list", _list, "show the keys").add_argument("--json", action="store_true", help="print the result as JSON")
+    list_ = add("list", _list, "show the keys")
+    list_.add_argument("--json", action="store_true", help="print the result as JSON")
     rotate = add("rotate", _rotate, "add a version to a key; the older ones stay")
     rotate.add_argument("name", nargs="?", metavar="KEY", help="the key's name, id or ARN (default: the default key)")
     for name, enabled, summary in (("disable", False, "lock"), ("enable", True, "unlock")):
@@ -68,30 +73,41 @@ def _run(action: Action, arguments: argparse.Namespace) -> None:
 
 @contextmanager
 def _version_record(arguments: argparse.Namespace, path: Path) -> Iterator[None]:
-    """Refuse an outdated copy, whose next version would differ from the one that tables use, and note a change."""
+    """Refuse an outdated copy of the key file before the block, and record its key versions if the block changes them.
+
+    Rotating an outdated copy would create a version that differs from the one that tables already use. The check
+    applies only to a cluster that is found through its data directory.
+    """
 
     def versions() -> list[str]:
         return [sha256(version).hexdigest()[:16] for key in read_keys(path) for version in key.versions]
 
-    if arguments.file or not isinstance(target := locate(arguments), Path):
+    target = None if arguments.file else locate(arguments)
+    if not isinstance(target, Path):
         yield
         return
     parent = target.absolute().parent
     regions = clusters_in(parent if (parent / REGIONS_FILE).exists() else target)
-    sharing = [each for each in regions if (known := each.cluster()) and known.encryption_key_file == str(path)]
-    records, before = [each.path / VERSIONS_FILE for each in sharing], versions()
+    records = []
+    for region in regions:
+        cluster = region.cluster()
+        if cluster and cluster.encryption_key_file == str(path):
+            records.append(region.path / VERSIONS_FILE)
+    before = versions()
     for record in records:
-        with suppress(OSError, ValueError, TypeError):  # only a guard
+        with suppress(OSError, ValueError, TypeError):  # a missing or damaged record must not block the command
             if not set(json.loads(record.read_bytes())) <= set(before):
                 raise CommandError(f"{path} lacks a key or version that it once had; put its newest copy back.")
     yield
-    if (after := versions()) != before:
+    after = versions()
+    if after != before:
         for record in records:
             with suppress(OSError):
                 write_json(record, after)
 
 
 def _key_file_of(arguments: argparse.Namespace) -> Path:
+    """Return the path of the cluster's key file, from its settings or its data directory. Raises CommandError."""
     target = locate(arguments)
     default_keys: set[str] = set()
     if isinstance(target, Endpoint):
@@ -110,7 +126,8 @@ def _key_file_of(arguments: argparse.Namespace) -> Path:
         files = {cluster.encryption_key_file for cluster in clusters}
         default_keys = {cluster.encryption_key for cluster in clusters} - {""}
         uses_kms = any(cluster.uses_kms for cluster in clusters)
-    if not (files := files - {""}):
+    files.discard("")
+    if not files:
         if uses_kms:
             raise CommandError("This cluster's keys are at its kms_endpoint; manage them with that service's tools.")
         raise CommandError(
@@ -165,6 +182,7 @@ def _rotate(arguments: argparse.Namespace, path: Path) -> None:
 
 
 def _switch(arguments: argparse.Namespace, path: Path, *, enabled: bool) -> None:
+    """Enable or disable a key."""
 
     def switch(key: MasterKey, is_default: bool) -> MasterKey:
         if is_default and not enabled:
@@ -176,15 +194,17 @@ def _switch(arguments: argparse.Namespace, path: Path, *, enabled: bool) -> None
         return replace(key, enabled=enabled)
 
     key = _change(path, arguments.name, switch)
-    state, effect = ("enabled", "work again") if enabled else ("disabled", "are locked")
+    state = "enabled" if enabled else "disabled"
+    effect = "work again" if enabled else "are locked"
     print(f"The key {key.name} is {state}. Its tables {effect} after the next check (key_check_interval).")
 
 
 def _change(path: Path, name: str | None, change: Callable[[MasterKey, bool], MasterKey]) -> MasterKey:
-    """Replace one key. `change` is also told whether it is the default key."""
+    """Replace the named or default key with `change(key, is_default)`, and return the new key."""
 
     def chosen(keys: MasterKeys) -> MasterKey:
-        if (key := keys[0] if name is None else find_key(keys, name)) is None:
+        key = keys[0] if name is None else find_key(keys, name)
+        if key is None:
             raise CommandError(f"There is no key {name!r} in {path}; trizone key list shows its keys.", code=1)
         return key
 

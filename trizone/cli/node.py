@@ -1,4 +1,4 @@
-"""`trizone node`: storage nodes of a running cluster."""
+"""Defines `trizone node`, which lists, drains and removes storage nodes. `node_recovery` runs its `recover`."""
 
 from __future__ import annotations
 

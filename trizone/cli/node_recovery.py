@@ -71,8 +71,11 @@ def recover(arguments: argparse.Namespace) -> None:
 
 
 def _accept_loss(node: StoppedNode, folder: str, settings: StorageNodeSettings) -> None:
+    """Allow a node that has lost flushed writes to vote again. Stores that may be ahead of its log are set aside."""
     disk = LocalDisk()
-    if newer := node.set_aside_newer_states(LmdbStores(disk, f"{folder}/partitions", f"{folder}/trash", time.time)):
+    stores = LmdbStores(disk, f"{folder}/partitions", f"{folder}/trash", time.time)
+    newer = node.set_aside_newer_states(stores)
+    if newer:
         print(
             f"The stores or snapshots of {counted(len(newer), 'partition')} may be newer than the log. They are now in "
             f"{folder}/trash, which the node empties after a day, or in {folder}/forgotten."
@@ -96,7 +99,7 @@ def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSetting
 
 @contextmanager
 def _stopped(settings: StorageNodeSettings, *, may_have_lost: bool) -> Iterator[tuple[StoppedNode, str]]:
-    """Open the stopped node and keep it from starting. Also gives its folder. Raises CommandError."""
+    """Yield the stopped node and its folder, holding the lock that keeps it from starting. Raises CommandError."""
     if not Path(settings.data).is_dir():
         raise CommandError(f"There is no data directory {settings.data}.")
     try:
@@ -115,12 +118,14 @@ def _stopped(settings: StorageNodeSettings, *, may_have_lost: bool) -> Iterator[
 
 
 def _warn_of_journals(topology: Topology) -> None:
+    """Warn if this region votes for tables that are strongly consistent across regions."""
     names = {each.table.name for each in topology.tables.values() if each.table.journal and not each.table.index_of}
     if strong := sorted(names | witnessed_names(topology)):
         print(JOURNAL_WARNING.format(", ".join(strong)), file=sys.stderr)
 
 
 def _order(text: str) -> tuple[int, int]:
+    """Parse a value of --partition into the ids of a partition and a replica."""
     partition, separator, replica = text.partition("=")
     if not (separator and partition.isdigit() and replica.isdigit()):
         raise CommandError(f"{text!r} does not name a partition and a replica, as in --partition 7=21.")
@@ -128,6 +133,7 @@ def _order(text: str) -> tuple[int, int]:
 
 
 def _line(survivor: Survivor, topology: Topology) -> str:
+    """Describe one of the node's replicas in a line."""
     partition = topology.partition(survivor.partition)
     table = None if partition is None else topology.table(partition.table)
     name = "unknown" if table is None else shown_name(topology, table)

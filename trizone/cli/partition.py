@@ -36,13 +36,15 @@ def define_partition(partition: Parser) -> None:
 
 
 def _split(arguments: argparse.Namespace) -> None:
+    """Start the split and, unless --no-wait is given, show its progress until it ends."""
     from trizone.cluster.catalog.jobs import Job
     from trizone.cluster.catalog.splits import SplitDetail
     from trizone.cluster.clients.commands import SplitPartition
 
     command = SplitPartition(arguments.table, _key(arguments.at), arguments.partition)
     client = client_for(arguments)
-    job_id, note = client.run(command), ""
+    job_id = client.run(command)
+    note = ""
     if arguments.no_wait:
         print(f"The split is the job {job_id}; trizone jobs shows its progress.")
         return
@@ -65,6 +67,7 @@ def _split(arguments: argparse.Namespace) -> None:
 
 
 def _key(values: list[str] | None) -> object:
+    """Return the values of --at unchanged, or the parsed key if the only value is a JSON object."""
     if values is None or len(values) > 1 or not values[0].startswith("{"):
         return values
     try:

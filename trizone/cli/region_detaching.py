@@ -1,4 +1,9 @@
-"""`trizone regions detach`: lets one region go on alone with a strong table whose other two are lost for good."""
+"""Runs `trizone regions detach`, which lets one region keep a strong table after its other two are lost for good.
+
+A *strong table* is strongly consistent across three regions, whose replicators agree on its writes in a shared log, the
+*journal*. Detaching puts the journal in the state FORCED until a replicator has removed it. Without `unsafe`, the
+command `DetachTable` only returns the region and the journal.
+"""
 
 from __future__ import annotations
 
@@ -35,19 +40,24 @@ def detach(client: ClusterClient, table: str, *, unsafe: bool) -> None:
         raise CommandError(f"Another region still answers, so nothing was changed. {advice}.", code=1)
     if not unsafe:
         raise CommandError(f"{unchanged} Say --unsafe only if both are lost for good.", code=1)
-    ended, told = journal.id, ""
-    journal = client.run(DetachTable(table, unsafe=True))[1]
-    while journal is not None and journal.id == ended:
+    journal_id = journal.id
+    last_trouble = ""
+    _, journal = client.run(DetachTable(table, unsafe=True))
+    while journal is not None and journal.id == journal_id:
         time.sleep(POLL_S)
         status = _status(client, region, table, GOES_ON)
-        if status is not None and status.state == "FORCED" and status.trouble not in ("", told):
-            print(printable(f"{(told := status.trouble)}."), file=sys.stderr)
-        journal = client.run(DetachTable(table))[1]
+        if status is not None and status.state == "FORCED" and status.trouble not in ("", last_trouble):
+            last_trouble = status.trouble
+            print(printable(f"{last_trouble}."), file=sys.stderr)
+        _, journal = client.run(DetachTable(table))
     print(f"Table {table} is a plain table in {region} now.")
 
 
 def _status(client: ClusterClient, region: str, table: str, consequence: str) -> Any:
-    """The journal's status, if the replicator has one."""
+    """Return the replicator's status of the table's journal, or None.
+
+    If no replicator answers, raise CommandError with `consequence` at the end of its message.
+    """
     if (reply := client.links().get(region)) is None:
         raise CommandError(f"No replicator of {region} answers; start one. {consequence}", code=1)
     return next((each for each in reply.journals if each.table == table), None)

@@ -1,4 +1,8 @@
-"""`trizone regions status`, `compare` and `detach`, which need the running replicators."""
+"""Defines and runs `trizone regions status`, `compare` and `detach`, which ask each region's replicator process.
+
+A *link* sends one global table's changes from one region to another. A *strong table* is strongly consistent across
+regions, and uses a log that they share, its *journal*.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +55,9 @@ def _detach(arguments: argparse.Namespace) -> None:
 
 def _compare(arguments: argparse.Namespace) -> int:
     """Compare the table in all regions, and return 0 if all regions match or were repaired."""
-    lines, failed, rows = [], False, []
+    lines = []
+    rows = []
+    failed = False
     for region, reply in client_for(arguments).compare(arguments.table).items():
         if reply.error:
             failed = True
@@ -61,7 +67,10 @@ def _compare(arguments: argparse.Namespace) -> int:
             failed = failed or bool(each.error)
             rows.append({"region": region, "other": each.region} | {name: getattr(each, name) for name in _MEMBERS})
             lines.append(_comparison_line(region, each))
-    print(json.dumps(rows, indent=2) if arguments.json else "\n".join(lines) or "The table has no replicas.")
+    if arguments.json:
+        print(json.dumps(rows, indent=2))
+    else:
+        print("\n".join(lines) or "The table has no replicas.")
     return int(failed)
 
 
@@ -81,7 +90,8 @@ def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) 
     if as_json:
         print(json.dumps(_rows(found), indent=2))
         return missing
-    tables, journals = defaultdict(list), []
+    tables = defaultdict(list)
+    journals = []
     for region, reply in found.items():
         if reply is None:
             print(f"the replicator of {region} does not answer")
@@ -101,20 +111,36 @@ def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) 
     elif not missing and not journals:
         print("no global tables yet")
     if journals:
-        print(end="\n" if tables else "")
+        if tables:
+            print()
         print_table(JOURNAL_COLUMNS, sorted(journals, key=lambda row: row[:2]))
     return missing
 
 
 def _journal_row(region: str, journal: Any) -> tuple[object, ...]:
-    first = (journal.table, f"{region} (witness)" if region == journal.witness else region, journal.state)
+    """Return one region's view of a journal, as a row of `JOURNAL_COLUMNS`."""
+    region_label = f"{region} (witness)" if region == journal.witness else region
     if journal.standby:
-        return *first, *[""] * 5, "no replicator that answered runs this journal"
-    silent = journal.silent and f"no answer from {', '.join(journal.silent)}"
-    waits = journal.state == "CREATING" and "needs an answer from all three regions"
-    problems = Styled("; ".join(filter(None, (journal.trouble, silent, waits))), RED)
-    counts = (journal.kept, journal.unapplied, journal.writes, journal.conflicts)
-    return *first, journal.leader or Styled("none", RED), *counts, problems
+        note = "no replicator that answered runs this journal"
+        return journal.table, region_label, journal.state, "", "", "", "", "", note
+    problems = []
+    if journal.trouble:
+        problems.append(journal.trouble)
+    if journal.silent:
+        problems.append(f"no answer from {', '.join(journal.silent)}")
+    if journal.state == "CREATING":
+        problems.append("needs an answer from all three regions")
+    return (
+        journal.table,
+        region_label,
+        journal.state,
+        journal.leader or Styled("none", RED),
+        journal.kept,
+        journal.unapplied,
+        journal.writes,
+        journal.conflicts,
+        Styled("; ".join(problems), RED),
+    )
 
 
 def _table_row(name: str, links: Sequence[tuple[str, Any]]) -> Sequence[object]:
@@ -136,6 +162,7 @@ def _figures(links: Sequence[Any]) -> Sequence[object]:
 
 
 def _rows(found: dict[str, Any]) -> list[dict[str, Any]]:
+    """Convert the replies for --json. Protobuf renders 64-bit integers as strings, so those are converted back."""
     rows = []
     for region, reply in found.items():
         if reply is None:

@@ -1,4 +1,7 @@
-"""Prints a cluster's status, tables and nodes: aligned columns for people, JSON for programs."""
+"""Prints the output of `trizone status`, `tables` and `node list`: columns for people, JSON for programs.
+
+A *sealed* partition has split, and its children have taken over its keys.
+"""
 
 from __future__ import annotations
 
@@ -21,22 +24,29 @@ COLOURS = {
 WORST_FIRST = ("no majority", "no leader", "degraded", "rebuilding", "ok")
 HASH_DIGITS = 8
 PARTITIONS_NAMED = 5
+_OPTIONAL_JSON_FIELDS = (
+    "problems",
+    "impaired",
+    "slow_nodes",
+    "broken_links",
+    "clocks",
+    "unevaluable_denies",
+    "unmatched_denies",
+    "archive",
+    "encryption",
+    "sealed_partitions",
+)
+"""The fields of `Status` that the JSON output omits when they are empty."""
 
 
 def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     """Print one line for each process and each table or, with `details`, each partition."""
     if as_json:
         content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
-        content |= {"problems": status.problems} if status.problems else {}
-        content |= {"impaired": status.impaired} if status.impaired else {}
-        content |= {"slow_nodes": status.slow_nodes} if status.slow_nodes else {}
-        content |= {"broken_links": status.broken_links} if status.broken_links else {}
-        content |= {"clocks": status.clocks} if status.clocks else {}
-        content |= {"unevaluable_denies": status.unevaluable_denies} if status.unevaluable_denies else {}
-        content |= {"unmatched_denies": status.unmatched_denies} if status.unmatched_denies else {}
-        content |= {"archive": status.archive} if status.archive else {}
-        content |= {"encryption": status.encryption} if status.encryption else {}
-        print_json(content | ({"sealed_partitions": status.sealed_partitions} if status.sealed_partitions else {}))
+        for name in _OPTIONAL_JSON_FIELDS:
+            if value := getattr(status, name):
+                content[name] = value
+        print_json(content)
         return
     print(f"region {status.region}" + (f", endpoint {status.endpoint}" if status.endpoint else ""), end="\n\n")
     print_table(("process", "role", "state", "zone", "pid", "address", "metrics"), _processes(status))
@@ -73,11 +83,12 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
 
 def _show_problems(status: Status) -> None:
     for each in status.problems:
-        ids = ", ".join(map(str, each.partitions[:PARTITIONS_NAMED])) + ", …" * (
-            len(each.partitions) > PARTITIONS_NAMED
-        )
+        ids = ", ".join(map(str, each.partitions[:PARTITIONS_NAMED]))
+        if len(each.partitions) > PARTITIONS_NAMED:
+            ids += ", …"
         where = f" in {counted(len(each.partitions), 'partition')} ({ids})" if ids else ""
-        print(f"\n{printable(each.node)} is {each.state}{where}{printable(each.detail and f': {each.detail}')}")
+        detail = f": {each.detail}" if each.detail else ""
+        print(f"\n{printable(each.node)} is {each.state}{where}{printable(detail)}")
         print(f"  {printable(each.remedy)}")
 
 
@@ -87,9 +98,13 @@ def _show_encryption(status: Status) -> None:
     notes = [f"plain data is left on {', '.join(found.plain_nodes)}"] if found.plain_nodes else []
     if found.plain_in_archive:
         notes.append(f"plain data is left in the archive, of {printable(', '.join(found.plain_in_archive))}")
-    notes += [f"no answer from {', '.join(found.silent_nodes)}"] if found.silent_nodes else []
+    if found.silent_nodes:
+        notes.append(f"no answer from {', '.join(found.silent_nodes)}")
     print(f"\nencryption: {'; '.join(notes) or 'no plain copy is left on the storage nodes'}")
-    for line in (*(f"{name} is locked: {why}" for name, why in found.locked.items()), *filter(None, [found.problem])):
+    lines = [f"{name} is locked: {why}" for name, why in found.locked.items()]
+    if found.problem:
+        lines.append(found.problem)
+    for line in lines:
         print(f"  {printable(line)}")
 
 
@@ -118,8 +133,16 @@ def _contents(each: PartitionStatus) -> Sequence[object]:
         for hash_, key in zip(each.range, each.keys, strict=True)
     )
     children = "splitting" if each.splitting else ", ".join(map(str, each.children))
-    load = each.read_units, each.write_units
-    return each.partition, f"{low}..{high}", each.items, each.size_bytes, *load, each.parent, children
+    return (
+        each.partition,
+        f"{low}..{high}",
+        each.items,
+        each.size_bytes,
+        each.read_units,
+        each.write_units,
+        each.parent,
+        children,
+    )
 
 
 def print_json(content: object) -> None:
@@ -128,10 +151,12 @@ def print_json(content: object) -> None:
 
 
 def _state(state: str, remark: str = "") -> Styled:
+    """Return the state in its colour. States that `COLOURS` does not list are red."""
     return Styled(state + remark, COLOURS.get(state, RED))
 
 
 def _processes(status: Status) -> Iterator[Sequence[object]]:
+    """Yield a row for each process."""
     roles = {member.name: member.role for member in status.auto_admins}
     impaired = {each.node for each in status.impaired}
     for process in status.processes:
@@ -198,7 +223,9 @@ def show_tables(tables: Sequence[TableStatus], *, as_json: bool) -> None:
         print_json(tables)
     else:
         columns = ("table", "status", "key", "items", "bytes", "indexes", "encryption")
-        shown = len(columns) - all(table.encryption == "off" for table in tables)
+        shown = len(columns)
+        if all(table.encryption == "off" for table in tables):
+            shown -= 1  # omit the last column
         print_table(columns[:shown], (_table(table)[:shown] for table in tables), if_empty="no tables yet")
 
 

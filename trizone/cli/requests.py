@@ -89,7 +89,7 @@ def _print_indented(lines: list[str]) -> None:
 
 
 class Watcher:
-    """Follows the routers behind one endpoint. The constructor starts their recording, or raises ClientError."""
+    """A poller of the requests at one endpoint. Creating it starts the routers' recording, or raises ClientError."""
 
     def __init__(self, router: RouterClient) -> None:
         self._router = router
@@ -128,10 +128,12 @@ def _watch(arguments: argparse.Namespace) -> NoReturn:
     while True:
         sys.stdout.flush()
         time.sleep(POLL_INTERVAL_S)
-        for record in sorted((each for watcher in watchers for each in watcher.poll()), key=lambda each: each.time):
+        records = [record for watcher in watchers for record in watcher.poll()]
+        for record in sorted(records, key=lambda each: each.time):
             if record.matches(arguments.table, errors=arguments.errors):
                 print(json.dumps(msgspec.to_builtins(record)) if arguments.json else line_of(record))
-                _print_indented(record.details() if arguments.verbose and not arguments.json else [])
+                if arguments.verbose and not arguments.json:
+                    _print_indented(record.details())
 
 
 def _local_time(record: RequestRecord) -> datetime:

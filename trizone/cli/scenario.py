@@ -1,4 +1,4 @@
-"""`trizone scenario run`, `list` and `show`."""
+"""Defines `trizone scenario run`, `list` and `show`. A scenario is a timeline of faults; see `trizone.scenario`."""
 
 from __future__ import annotations
 
@@ -73,6 +73,7 @@ def _run(arguments: argparse.Namespace) -> int:
 
 
 def _check_output(path: Path, option: str, taken: list[str]) -> None:
+    """Raise CommandError if a report cannot be written to `path`, or would overwrite a file in `taken`."""
     writable = os.path.isdir(path.parent) and os.access(path if os.path.exists(path) else path.parent, os.W_OK)
     if not writable or os.path.isdir(path) or os.path.realpath(path) in map(os.path.realpath, taken):
         raise CommandError(f"The report cannot be written to {path}; name another file with {option}.")

@@ -26,7 +26,9 @@ def define_service(service: Parser) -> None:
 def run_service(arguments: argparse.Namespace) -> NoReturn:
     """Run the service that the command names, as `python -m trizone.SERVICE --config FILE` would."""
     die_with_parent()
-    sys.argv = [f"trizone {arguments.command}", *(part for path in arguments.config for part in ("--config", path))]
+    sys.argv = [f"trizone {arguments.command}"]
+    for path in arguments.config:
+        sys.argv += ["--config", path]
     with without_garbage_collection():
         match arguments.command:
             case "router":

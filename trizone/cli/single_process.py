@@ -32,9 +32,18 @@ if TYPE_CHECKING:
     from trizone.testing.check.model import Trial
 
 NEEDS_PROCESSES: Final = {
-    **dict.fromkeys(("data", "regions", "leaders", "credentials", "key_file", "encryption_key_file"), (None,)),
-    **dict.fromkeys(("tls", "encrypt", "dax"), (False,)),
-    **dict.fromkeys(("nodes_per_zone", "auto_admins", "routers"), (None, 1)),
+    "data": (None,),
+    "regions": (None,),
+    "leaders": (None,),
+    "credentials": (None,),
+    "key_file": (None,),
+    "encryption_key_file": (None,),
+    "tls": (False,),
+    "encrypt": (False,),
+    "dax": (False,),
+    "nodes_per_zone": (None, 1),
+    "auto_admins": (None, 1),
+    "routers": (None, 1),
     "dax_port": (None,),
     "auth": (None, "off"),
 }
@@ -74,6 +83,7 @@ def _strict_by_default() -> str:
 
 
 def _check(arguments: argparse.Namespace, command: list[str], up: UpOptions, options: ServerOptions) -> int:
+    """Run the command under the bug finder, for `trizone run --check`, and return the exit code."""
     from trizone.testing.check.command.checked_program import check_program
     from trizone.testing.check.report import selector
     from trizone.testing.check.session import CheckOptions, CheckSession
@@ -87,13 +97,14 @@ def _check(arguments: argparse.Namespace, command: list[str], up: UpOptions, opt
     words = ["trizone", "run", *_without_check_options(sys.argv[2 : -len(arguments.program)])]
 
     def repeat(trial: Trial) -> str:
+        """Return the command line that repeats only this trial."""
         return shlex.join((*words, f"--only={selector(trial)}", "--", *command))
 
     return int(uvloop.run(check_program(command, up, options, session, repeat, needs_requests=arguments.ci)))
 
 
 def _without_check_options(words: list[str]) -> list[str]:
-    """Return the options of the server, and --check."""
+    """Return the arguments without --report, --baseline, --only and their values."""
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
     parser.add_argument(*(f"--{name}" for name in _CHECK_OPTIONS), "--trizone-report")
     return parser.parse_known_args(words)[1]
@@ -105,8 +116,11 @@ def _options(arguments: argparse.Namespace, region: str) -> ServerOptions:
 
 
 def _prepare(arguments: argparse.Namespace, clusters: Iterator[int], client: RouterClient) -> None:
-    """Deploy the stack and load the seed. Only the first cluster's progress is printed."""
-    is_first = not next(clusters)
+    """Deploy the stack and load the seed into a new cluster.
+
+    The server may create several clusters. `clusters` counts them, so that only the first prints its progress.
+    """
+    is_first = next(clusters) == 0
     if arguments.stack:
         from trizone.cli.stacks.actions import deploy_at_start, seeds_of
 

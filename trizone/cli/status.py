@@ -1,4 +1,4 @@
-"""`trizone status`, `trizone tables` and `trizone jobs`."""
+"""Defines and runs `trizone status`, `tables` and `jobs`, which each print a part of a cluster's status."""
 
 from __future__ import annotations
 
@@ -48,7 +48,9 @@ def _add_shared_options(command: Parser) -> None:
 def _read(arguments: argparse.Namespace) -> list[Status]:
     """Return the cluster's status, or each running region's for the data directory of `trizone up --regions`."""
     client = client_for(arguments)
-    return [each.status() for each in ([client] if arguments.json else client.regions())]  # JSON is of one cluster
+    if arguments.json:  # the JSON output describes one cluster
+        return [client.status()]
+    return [region.status() for region in client.regions()]
 
 
 def _status(arguments: argparse.Namespace) -> None:
@@ -64,14 +66,16 @@ def _status(arguments: argparse.Namespace) -> None:
 
 
 def _of_table(statuses: list[Status], name: str) -> list[Status]:
+    """Return the statuses reduced to one table's partitions. Raises CommandError if no region has the table."""
+
     def own(partitions: tuple[PartitionStatus, ...]) -> tuple[PartitionStatus, ...]:
         return tuple(each for each in partitions if name in (each.table, each.base_table))
 
-    found = [
-        replace(status, partitions=partitions, sealed_partitions=own(status.sealed_partitions))
-        for status in statuses
-        if (partitions := own(status.partitions))
-    ]
+    found = []
+    for status in statuses:
+        partitions = own(status.partitions)
+        if partitions:
+            found.append(replace(status, partitions=partitions, sealed_partitions=own(status.sealed_partitions)))
     if not found:
         meant = closest(name, {table.name for status in statuses for table in status.tables})
         raise CommandError(f"There is no table {name}.{suggestion(meant)}", code=1)

@@ -1,4 +1,9 @@
-"""The server of `pytest --trizone`: python -m trizone.cli.suite_server PORT_DESCRIPTOR CONTROL_DESCRIPTOR STRICT."""
+"""Runs the test server of `pytest --trizone`, in a child process of the test run.
+
+Usage: python -m trizone.cli.suite_server PORT_DESCRIPTOR CONTROL_DESCRIPTOR STRICT
+
+The descriptors are inherited sockets: the server's endpoint, and the pytest plugin's control channel.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +22,7 @@ with without_garbage_collection():
 
 if __name__ == "__main__":
     die_with_parent()
-    port, control = (socket.socket(fileno=int(each)) for each in sys.argv[1:3])
+    port = socket.socket(fileno=int(sys.argv[1]))
+    control = socket.socket(fileno=int(sys.argv[2]))
     uvloop.run(serve_suite(port, control, strict=sys.argv[3]))
     os._exit(0)  # the test run waits for this, and the data is already removed

@@ -1,4 +1,4 @@
-"""`trizone support-bundle`."""
+"""Defines and runs `trizone support-bundle`, which collects the diagnostics of all processes in a .tar.gz file."""
 
 from __future__ import annotations
 
@@ -53,6 +53,7 @@ def _write(arguments: argparse.Namespace) -> None:
         warn(f"Missing from {each.source}, {each.part}: {each.reason}")
     if more := bundle.missing[MISSING_SHOWN:]:
         warn(f"The bundle's summary.txt lists {counted(len(more), 'further missing part')}.")
-    if not (answered := sum(process.answered for process in bundle.processes)):
+    answered = sum(process.answered for process in bundle.processes)
+    if not answered:
         raise CommandError(f"Wrote {bundle.path}, but no process gave its settings or metrics.", code=1)
     print(printable(f"Wrote {bundle.path}; {answered} of {len(bundle.processes)} processes answered."))

@@ -1,4 +1,4 @@
-"""`trizone throttling`, `trizone table throttle` and `trizone table hot`."""
+"""Runs the commands about throughput limits and hot keys: `trizone throttling`, `table throttle` and `table hot`."""
 
 from __future__ import annotations
 
@@ -29,10 +29,13 @@ def define_throttling(command: Parser) -> None:
 
 
 def _switch(arguments: argparse.Namespace) -> None:
+    """Set the cluster's mode if one is given, then print it and the tables' own settings."""
     from trizone.cluster.clients.commands import Throttling
 
     mode, tables = client_for(arguments).run(Throttling(arguments.mode))
-    print(f"Throttling: {mode}", *sorted(f"Table {name}: {switch}" for name, switch in tables.items()), sep="\n")
+    print(f"Throttling: {mode}")
+    for line in sorted(f"Table {name}: {switch}" for name, switch in tables.items()):
+        print(line)
 
 
 def throttle_table(arguments: argparse.Namespace) -> None:

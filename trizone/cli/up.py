@@ -104,6 +104,7 @@ def define_run(run: Parser) -> None:
 
 
 def _add_options(up: Parser) -> None:
+    """Add the options that `trizone up` and `trizone container` share."""
     add = up.add_argument
     add("--port", type=port_number, default=8000, help="serve the endpoint at this port; 0 takes a free one")
     add("--data", type=Path, metavar="DIR", help="keep the cluster's data in this folder (default: ./data)")
@@ -254,6 +255,7 @@ def _up(arguments: argparse.Namespace) -> int:
 
 
 def _container(arguments: argparse.Namespace) -> int:
+    """Run the cluster as the container image's main process, and signal its readiness to the health check."""
     if not image.is_image():
         raise CommandError(
             "Only the container image serves all addresses without authentication; "
@@ -304,12 +306,14 @@ def _add_environment(arguments: argparse.Namespace) -> None:
 
 
 def _is_on(variable: str) -> bool:
-    if (value := os.environ.get(variable) or "off") not in ("on", "off"):
+    value = os.environ.get(variable) or "off"
+    if value not in ("on", "off"):
         raise CommandError(f"{variable} is on or off, not {value!r}.")
     return value == "on"
 
 
 def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
+    """Validate the options, run a test server, several regions or one cluster, and return the exit code."""
     with without_garbage_collection():
         from trizone.cluster.cache_settings import DAX_PORT
         from trizone.operator_tools.launcher.options import UpOptions
@@ -320,7 +324,7 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
         if value := getattr(arguments, name):
             arguments.set = [*arguments.set, (name, str(value))]
     if arguments.dax and arguments.dax_port is None:
-        arguments.dax_port = arguments.port and DAX_PORT
+        arguments.dax_port = DAX_PORT if arguments.port else 0
     options = UpOptions(
         data=arguments.data or DATA_DEFAULT,
         port=arguments.port,
@@ -371,9 +375,12 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
 
 
 def _run_program(arguments: argparse.Namespace) -> int:
+    """Run the command of `trizone run`, and return its exit code."""
     command = arguments.program[1:] if arguments.program[:1] == ["--"] else arguments.program
-    if not arguments.check and (given := [name for name in ("report", "baseline", "only") if getattr(arguments, name)]):
-        raise CommandError(f"--{given[0]} needs --check.")
+    if not arguments.check:
+        for name in ("report", "baseline", "only"):
+            if getattr(arguments, name):
+                raise CommandError(f"--{name} needs --check.")
     if arguments.pytest:
         return _run_pytest(arguments, command)
     with without_garbage_collection():
@@ -382,7 +389,7 @@ def _run_program(arguments: argparse.Namespace) -> int:
 
 
 def _run_pytest(arguments: argparse.Namespace, command: list[str]) -> int:
-    """Translate the options for the plugin. A command that is missing, or begins with an option, is pytest."""
+    """Run pytest with the Trizone plugin. `pytest` is prepended to a command that is empty or starts with "-"."""
     from trizone.testing.server.pytest_program import run_pytest
 
     given = [name for name in ("isolate", "port", "region", "seed", "set") if getattr(arguments, name)]

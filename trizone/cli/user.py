@@ -80,7 +80,9 @@ def define_user(user: Parser) -> None:
 
 
 def _create(arguments: argparse.Namespace) -> None:
-    shown, kept = (None, None) if arguments.no_key else _users(arguments).new_key()
+    shown = kept = None  # the key as it is shown to the user, and as it is stored
+    if not arguments.no_key:
+        shown, kept = _users(arguments).new_key()
     user = User(arguments.name, round(time.time(), 3), arguments.admin, (kept,) if kept else ())
     try:
         check_user(user)
@@ -198,7 +200,8 @@ def _show_key(arguments: argparse.Namespace, key: NewKey | None) -> None:
         shown = {"user": arguments.name}
         if key is not None:
             shown |= {"access_key": key.access_key, "secret": key.secret}
-            shown |= {"session_token": key.token, "expires": _moment(key.expires)} if key.token else {}
+            if key.token:
+                shown |= {"session_token": key.token, "expires": _moment(key.expires)}
         print(json.dumps(shown, indent=2))
     elif key is not None:
         print(f"AWS_ACCESS_KEY_ID={key.access_key}\nAWS_SECRET_ACCESS_KEY={key.secret}")

@@ -73,6 +73,7 @@ async def _delete(client: ClusterClient, name: str) -> None:
 
 
 async def _restore(client: ClusterClient, options: RestoreOptions, *, as_json: bool) -> None:
+    """Restore the cluster and print a summary. Raises CommandError if anything was not restored in full."""
     show = print_progress_to_stderr if as_json else print_progress
 
     def on_progress(event: ProgressEvent) -> None:
@@ -86,7 +87,9 @@ async def _restore(client: ClusterClient, options: RestoreOptions, *, as_json: b
     if failures:
         raise CommandError(" ".join(failures), code=1)
     if not as_json:
-        tables, users = counted(result.tables, "table"), counted(result.users, "user")
+        tables = counted(result.tables, "table")
+        users = counted(result.users, "user")
         print(f"The cluster has the {tables} and {users} of {result.name}.")
-        if disabled := [counted(n, kind) for (kind, state), n in counts.items() if state == "disabled"]:
+        disabled = [counted(n, kind) for (kind, state), n in counts.items() if state == "disabled"]
+        if disabled:
             print(f"Disabled until you run the commands above: {' and '.join(disabled)}.")

@@ -13,6 +13,7 @@ from trizone.toolkit.client.target import Endpoint, add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser
 
 CLOCKS_DIFFER_S = 60
+"""How far in the future --time may be, because the cluster's clock may be ahead of this machine's."""
 
 
 def add_backup_commands(cluster: Parser) -> None:
@@ -114,6 +115,7 @@ def _time(text: str) -> int:
 
 
 def _full_name(text: str) -> str:
+    """Validate a backup's name in the form NAME or CLUSTER/NAME."""
     root, slash, name = text.rpartition("/")
     if slash and not root:
         raise argparse.ArgumentTypeError("another cluster's backup is named CLUSTER/NAME")

@@ -1,4 +1,7 @@
-"""`trizone archive verify`: finds the archive, shows progress and prints the report."""
+"""Runs `trizone archive verify`: finds the archive, shows progress and prints the report.
+
+The *archive* is the folder or S3 bucket that holds a cluster's backups and its data for point-in-time recovery.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,8 @@ LOG_INTERVAL_S: Final = 5.0
 
 def verify_archive(arguments: argparse.Namespace) -> int:
     """Run the command. Return 1 if anything is missing or damaged, or a key cannot be used. Raises CommandError."""
-    targets, read_data = _targets(arguments), arguments.read_data
+    targets = _targets(arguments)
+    read_data = arguments.read_data
     try:
         report = asyncio.run(verify_archives(targets, read_data=read_data, on_progress=_StatusPrinter().show))
     finally:
@@ -50,10 +54,12 @@ def _targets(arguments: argparse.Namespace) -> list[ArchiveTarget]:
         return [ArchiveTarget(overridden(settings, values), cluster) for settings, cluster in running]
     if arguments.data is not DATA_DEFAULT or arguments.port or arguments.url or arguments.endpoint:
         raise CommandError("Name either a cluster or an --archive.")
-    return [ArchiveTarget(overridden(_plain_settings(arguments.config), values | {"archive": _url(arguments.archive)}))]
+    overridden_settings = overridden(_plain_settings(arguments.config), values | {"archive": _url(arguments.archive)})
+    return [ArchiveTarget(overridden_settings)]
 
 
 def _url(archive: str) -> str:
+    """Convert the value of --archive, which may be a plain path, to a URL. Raises CommandError."""
     if "://" not in archive and not archive.lower().startswith(("file:", "s3:")):
         return Path(archive).absolute().as_uri()
     if not re.match(ARCHIVE, archive):
@@ -62,6 +68,7 @@ def _url(archive: str) -> str:
 
 
 def _surveys(arguments: argparse.Namespace) -> list[tuple[Settings, Survey]]:
+    """Return the settings of each running region, with the current state of its processes."""
     client = client_for(arguments)
     if isinstance(client.target, Endpoint):
         return [(_plain_settings([]), client.survey())]
@@ -83,7 +90,7 @@ def _plain_settings(files: list[str]) -> Settings:
 
 
 class _StatusPrinter:
-    """Shows some of the statuses on standard error: in place on a terminal, and otherwise each on its own line."""
+    """A rate-limited progress display on standard error: in place on a terminal, and otherwise line by line."""
 
     def __init__(self) -> None:
         self._is_terminal = sys.stderr.isatty()
@@ -92,10 +99,12 @@ class _StatusPrinter:
     def show(self, status: ProgressEvent) -> None:
         if time.monotonic() >= self._next_at or status.fraction == 1:
             self._next_at = time.monotonic() + (TERMINAL_INTERVAL_S if self._is_terminal else LOG_INTERVAL_S)
-            (replace_line if self._is_terminal else warn)(f"{progress_bar(status.fraction or 0)}  {status.text}")
+            write = replace_line if self._is_terminal else warn
+            write(f"{progress_bar(status.fraction or 0)}  {status.text}")
 
 
 def _show(report: Report, *, read_data: bool) -> None:
+    """Print what each cluster can restore, then the problems, then a one-line verdict."""
     for cluster in dict.fromkeys(each.cluster for each in report.findings):
         print(f"cluster {printable(cluster) or 'unknown'}")
         rows = (_row(each) for each in report.findings if each.cluster == cluster)
@@ -129,6 +138,7 @@ def _row(finding: Finding) -> tuple[object, ...]:
 
 
 def _period(period: Period) -> str:
+    """Format a period as "FIRST to LAST", or as one time if the two are equal."""
     return " to ".join(map(exact_time, dict.fromkeys(period)))
 
 
@@ -140,9 +150,11 @@ def _as_json(report: Report) -> dict[str, Any]:
         vars(each) | {"period": each.period and seconds(each.period), "intact": list(map(seconds, each.intact))}
         for each in report.findings
     ]
-    return {
+    content: dict[str, Any] = {
         "entries": entries,
         "damage": [{"key": key, "problem": what} for key, what in sorted(report.damage.items())],
         "warnings": report.warnings,
-        **({"key_problems": report.key_problems} if report.key_problems else {}),
     }
+    if report.key_problems:
+        content["key_problems"] = report.key_problems
+    return content

@@ -1,4 +1,8 @@
-"""`trizone design advise`."""
+"""Runs `trizone design advise`, which reports the costs and problems of real requests.
+
+It watches a running cluster, or runs a command against a temporary one. Routers publish statistics of their requests
+in *pages*. An `Observation` adds the pages up, and `Advice` turns it into the report.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +44,7 @@ _NO_CREDENTIALS: Final = {"AWS_ACCESS_KEY_ID": ""}
 
 
 class AdviceOptions(NamedTuple):
-    """`scale` is None unless it was given."""
+    """The options of the report. `scale` multiplies the observed rates, and is None without --scale."""
 
     prices: Prices
     scale: float | None
@@ -54,7 +58,8 @@ def read_prices(path: Path | None) -> Prices:
         return Prices()
     try:
         with path.open("rb") as file:
-            document = document_of(content := file.read(FILE_BYTES_MAX + 1))
+            content = file.read(FILE_BYTES_MAX + 1)
+            document = document_of(content)
         if not document:
             raise DesignError("It has no prices; write lines such as million_writes = 0.625.")
         with located(content):
@@ -68,9 +73,11 @@ def read_prices(path: Path | None) -> Prices:
 def advise_on_cluster(routers: Sequence[RouterClient], seconds: float | None, options: AdviceOptions) -> int:
     """Watch until the time is over or a signal comes, and return the exit code. Raises CommandError and ClientError."""
     watchers = [UsageWatcher(router) for router in routers]
-    observation, began = Observation(min(each.first.time for each in watchers)), time.monotonic()
+    observation = Observation(min(each.first.time for each in watchers))
+    began = time.monotonic()
     with _Interruption() as stop:
-        print(f"Watching requests{f' for {seconds} s' if seconds else ''}; Ctrl-C ends it.", file=sys.stderr)
+        duration = f" for {seconds} s" if seconds else ""
+        print(f"Watching requests{duration}; Ctrl-C ends it.", file=sys.stderr)
         while not stop.is_set() and time.monotonic() - began < (seconds or float("inf")):
             time.sleep(POLL_S)
             observation.add(*(page for each in watchers for page in each.pages()))
@@ -90,7 +97,8 @@ def advise_on_command(command: Sequence[str], options: AdviceOptions) -> int:
     observation = Observation()
     with _Interruption() as stop, Cluster() as cluster, ExitStack() as stack:
         router = stack.enter_context(closing(RouterClient(parse_endpoint(cluster.endpoint), _NO_CREDENTIALS)))
-        watcher, inbox = UsageWatcher(router, is_shared=False), _Inbox(stack, observation)
+        watcher = UsageWatcher(router, is_shared=False)
+        inbox = _Inbox(stack, observation)
         output = sys.stderr.fileno() if options.as_json else None
         variables = {ADVISE_VARIABLE: inbox.address}
         with running_program(command, cluster.endpoint, cluster.region, variables, output) as program:
@@ -100,21 +108,31 @@ def advise_on_command(command: Sequence[str], options: AdviceOptions) -> int:
         inbox.receive(DRAIN_TIMEOUT_S, until_quiet=True)
         observation.add(*watcher.pages(is_last=True))
         stored = _stored(router, observation)
-    code = 130 if stop.is_set() else program.returncode if program.returncode >= 0 else 128 - program.returncode
+    # As in a shell, death by a signal gives 128 plus the signal's number.
+    if stop.is_set():
+        code = 128 + signal.SIGINT
+    elif program.returncode < 0:
+        code = 128 - program.returncode
+    else:
+        code = program.returncode
     failure = "The command was interrupted." if stop.is_set() else f"The command failed with exit code {code}."
     if not observation.patterns:
         advice = "It must create its tables, and take its endpoint from AWS_ENDPOINT_URL or use trizone.Cluster."
         raise CommandError(f"{failure + ' ' if code else ''}No item was read or written. {advice}", code=code or 1)
     seconds = max(SECONDS_MIN, observation.last - observation.first)
-    own = _print(Advice(observation, seconds, options.scale or 1, has_real_rates=bool(options.scale)), stored, options)
+    result = Advice(observation, seconds, options.scale or 1, has_real_rates=bool(options.scale))
+    report_code = _print(result, stored, options)
     if code:
         sys.stdout.flush()
         print(failure, file=sys.stderr)
-    return code or own
+    return code or report_code
 
 
 class _Interruption(threading.Event):
-    """Set by a signal that would end the process, so that no page is half counted. Only read it with `is_set`."""
+    """An event that SIGINT, SIGTERM and SIGHUP set instead of ending the process, so that no page is half counted.
+
+    Only read it with `is_set`.
+    """
 
     def __enter__(self) -> threading.Event:
         numbers = [each for each in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP) if not _is_ignored_hangup(each)]
@@ -131,7 +149,10 @@ def _is_ignored_hangup(number: int) -> bool:
 
 
 class _Inbox:
-    """Receives the pages of the clusters that the command starts itself: see `usage_watch.forwarding`."""
+    """A Unix socket that receives pages from the clusters that the command starts itself.
+
+    The sending side is `usage_watch.forwarding`.
+    """
 
     def __init__(self, stack: ExitStack, observation: Observation) -> None:
         self._observation = observation
@@ -145,13 +166,14 @@ class _Inbox:
         self._listener.listen()
         self._selector.register(self._listener, selectors.EVENT_READ)
         self._received: dict[socket.socket, bytearray] = {}
-        stack.callback(lambda: list(map(self._drop, list(self._received))))
+        stack.callback(self._drop_all)
 
     def receive(self, seconds: float, *, until_quiet: bool) -> None:
-        """Count what arrives in this time."""
+        """Add arriving pages to the observation for `seconds`. With `until_quiet`, return once nothing is waiting."""
         deadline = time.monotonic() + seconds
         while (left_s := deadline - time.monotonic()) > 0:
-            if not (events := self._selector.select(0 if until_quiet else left_s)):
+            events = self._selector.select(0 if until_quiet else left_s)
+            if not events:
                 return
             for key, _ in events:
                 if key.data is None:
@@ -162,9 +184,12 @@ class _Inbox:
                     self._read(key.data)
 
     def _read(self, connection: socket.socket) -> None:
-        data, buffer = b"", self._received[connection]
+        """Read from a connection, and add each complete line as a page. Close the connection at its end."""
+        data = b""
+        buffer = self._received[connection]
         with suppress(OSError):
-            buffer += (data := connection.recv(1 << 20))
+            data = connection.recv(1 << 20)
+            buffer += data
         if b"\n" in data:
             *lines, self._received[connection] = buffer.split(b"\n")
             for line in lines:
@@ -174,6 +199,10 @@ class _Inbox:
                     self._observation.has_gaps = True
         elif not data:
             self._observation.has_gaps |= bool(buffer)
+            self._drop(connection)
+
+    def _drop_all(self) -> None:
+        for connection in list(self._received):
             self._drop(connection)
 
     def _drop(self, connection: socket.socket) -> None:
@@ -205,6 +234,7 @@ def _stored(router: RouterClient, observation: Observation) -> dict[str, TableUs
 
 
 def _print(advice: Advice, stored: dict[str, TableUse], options: AdviceOptions) -> int:
+    """Print what was observed and the report, and return the exit code."""
     report = advice.report(options.prices, stored)
     if not options.as_json:
         seen = report.observed

@@ -1,4 +1,4 @@
-"""`trizone design check`."""
+"""Runs `trizone design check`, which tries a design file's access patterns on a temporary cluster."""
 
 from __future__ import annotations
 
@@ -20,11 +20,15 @@ from trizone.toolkit.client.router_client import client_error
 
 
 def check(path: Path, load_s: int, *, strict: bool, as_json: bool) -> int:
-    """Print the report, and return the exit code. Raises CommandError and ClientError."""
+    """Check the design file, print the report, and return the exit code.
+
+    Unless `load_s` is 0, also run a load test for that many seconds. Raises CommandError and ClientError.
+    """
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the cluster's folder is removed
     try:
         with path.open("rb") as file:
-            prediction = prediction_of(content := file.read(FILE_BYTES_MAX + 1))
+            content = file.read(FILE_BYTES_MAX + 1)
+            prediction = prediction_of(content)
         design = prediction.sample.design
         with Cluster() as cluster, closing(client_of(cluster.endpoint)) as client:
             create_tables(client, prediction.sample)

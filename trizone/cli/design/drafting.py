@@ -1,4 +1,7 @@
-"""`trizone design init`."""
+"""Runs `trizone design init`, which drafts a design file from a model, a template or live tables.
+
+A design file describes tables and their access patterns in TOML, for `trizone design check`.
+"""
 
 from __future__ import annotations
 
@@ -35,15 +38,17 @@ def init(arguments: argparse.Namespace) -> int:
     tables, is_incomplete = _tables(arguments)
     if len(tables) > TABLES_MAX:
         raise CommandError(f"A design may have {TABLES_MAX} tables, and these are {len(tables)}.")
-    if (most := Counter(each.table.name for each in tables).most_common(1)[0])[1] > 1:
-        raise CommandError(f"Two tables have the name {most[0]}.")
+    name, occurrences = Counter(each.table.name for each in tables).most_common(1)[0]
+    if occurrences > 1:
+        raise CommandError(f"Two tables have the name {name}.")
     try:
         draft = Draft([replace(each, table=_without_vector_indexes(each.table)) for each in tables])
     except DesignError as error:
         raise CommandError(f"{'.'.join(map(str, error.path[:2]))}: {error}".removeprefix(": ")) from None
     for note in draft.notes:
         warn(note)
-    if len(content := draft.text.encode()) > FILE_BYTES_MAX:
+    content = draft.text.encode()
+    if len(content) > FILE_BYTES_MAX:
         raise CommandError(f"The design would exceed {FILE_BYTES_MAX >> 20} MB; take fewer tables at once.")
     if output is None:
         sys.stdout.flush()
@@ -55,9 +60,17 @@ def init(arguments: argparse.Namespace) -> int:
 
 
 def _tables(arguments: argparse.Namespace) -> tuple[list[TableSource], bool]:
+    """Return the tables that the arguments name, and whether a part of their source was skipped."""
     if arguments.source:
-        options = arguments.name, dict(arguments.parameter), arguments.stage, arguments.cdk_stack
-        source = FileSource(StackSource(arguments.source, *options, sam_env=arguments.sam_env), warn)
+        template = StackSource(
+            arguments.source,
+            arguments.name,
+            dict(arguments.parameter),
+            arguments.stage,
+            arguments.cdk_stack,
+            sam_env=arguments.sam_env,
+        )
+        source = FileSource(template, warn)
         return source.tables(), source.incomplete
     if arguments.name or arguments.parameter or arguments.stage or arguments.cdk_stack or arguments.sam_env:
         raise CommandError(
@@ -68,9 +81,11 @@ def _tables(arguments: argparse.Namespace) -> tuple[list[TableSource], bool]:
 
 
 def _without_vector_indexes(table: Table) -> Table:
+    """Return the table without its vector indexes and the attributes that only they use, and warn of each index."""
     for index in table.vector_indexes:
         warn(f"The vector index {index.name} of {table.name} is left out, because a design has none.")
-    used = used_attributes(rest := table.with_derived(table.global_indexes))
+    rest = table.with_derived(table.global_indexes)
+    used = used_attributes(rest)
     types = {name: kind for name, kind in table.attribute_types.items() if name in used}
     return msgspec.structs.replace(rest, attribute_types=types) if table.vector_indexes else table
 

@@ -18,7 +18,7 @@ WIDTH = 120
 
 
 def print_report(report: DesignReport, *, strict: bool, as_json: bool) -> int:
-    """Returns the exit code."""
+    """Print the report. Return the exit code: 1 if a pattern failed or, with `strict`, if there is a warning."""
     if as_json:
         print(json.dumps(msgspec.to_builtins(report), indent=2))
     else:
@@ -31,8 +31,9 @@ def print_report(report: DesignReport, *, strict: bool, as_json: bool) -> int:
             _print_problem("FAILED", use.name, use.failure, use.remedy)
         for finding in report.findings:
             _print_problem("Warning", finding.subject, finding.text, finding.remedy)
-        totals = counted(len(report.patterns), "pattern"), len(report.failed), counted(len(report.findings), "warning")
-        print("\n{}, {} failed, {}.".format(*totals))
+        patterns = counted(len(report.patterns), "pattern")
+        warnings = counted(len(report.findings), "warning")
+        print(f"\n{patterns}, {len(report.failed)} failed, {warnings}.")
     return int(bool(report.failed or (strict and report.findings)))
 
 
@@ -44,14 +45,15 @@ def _print_patterns(patterns: list[PatternUse]) -> None:
 
 
 def _pattern_row(use: PatternUse) -> list[object]:
-    mark, reads = "~" if use.is_scaled else "", bool(use.read_units)
+    mark = "~" if use.is_scaled else ""
     units = [text for text in (_units(use.read_units, "read"), _units(use.write_units, "write")) if text]
     return [
         use.name,
         use.operation + (f" x {figure(use.requests)}" if use.requests > 1 else ""),
         subject_of(use.table, use.index),
         figure(use.per_second),
-        *(mark + figure(count) if reads else "" for count in (use.items_read, use.items_returned)),
+        mark + figure(use.items_read) if use.read_units else "",
+        mark + figure(use.items_returned) if use.read_units else "",
         mark + ", ".join(units),
         Styled("FAILED", RED) if use.failure else Styled("ok", GREEN),
         use.condition,
@@ -80,7 +82,7 @@ def _print_loads(report: DesignReport) -> None:
 
 
 def _partitions_needed(load: PartitionLoad) -> str:
-    """A load on many keys is no fault: partitions split until they carry it."""
+    """Return "ok", with an estimate of the partitions if the table must split further to carry the load."""
     needed = ceil(PARTITIONS * max(load.partitions) / load.limit)
     return f"ok with about {needed:,} partitions" if needed > PARTITIONS else "ok"
 
@@ -93,8 +95,11 @@ def _print_costs(report: DesignReport) -> None:
             [
                 subject_of(each.table, each.index),
                 size_text(each.size),
-                *map(_dollars, (each.bill.on_demand, each.bill.provisioned, each.bill.storage)),
-                *(f"{share:.0%}" for share in (each.cost_share, each.query_share)),
+                _dollars(each.bill.on_demand),
+                _dollars(each.bill.provisioned),
+                _dollars(each.bill.storage),
+                f"{each.cost_share:.0%}",
+                f"{each.query_share:.0%}",
             ]
             for each in report.costs
         ),
@@ -119,9 +124,9 @@ def _print_load_test(result: LoadResult) -> None:
 
 def _print_problem(label: str, subject: str, text: str, remedy: str) -> None:
     print()
-    for line, indent in ((f"{label}: {subject}: {text}", ""), (remedy and f"Remedy: {remedy}", "  ")):
-        if line:
-            print(textwrap.fill(printable(line), WIDTH, initial_indent=indent, subsequent_indent="  "))
+    print(textwrap.fill(printable(f"{label}: {subject}: {text}"), WIDTH, subsequent_indent="  "))
+    if remedy:
+        print(textwrap.fill(printable(f"Remedy: {remedy}"), WIDTH, initial_indent="  ", subsequent_indent="  "))
 
 
 def _dollars(amount: float) -> str:

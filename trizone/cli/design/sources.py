@@ -36,8 +36,10 @@ from trizone.toolkit.client.stacks import StackSource
 
 SOURCE_BYTES_MAX: Final = 64 << 20
 SEGMENTS: Final = 50
+"""The number of Scan segments over which the sample of a large live table is spread."""
 SAMPLE_BYTES: Final = 8 << 20
 REGION: Final = "us-east-1"
+# These patterns recognize a file's format without parsing it.
 _DEFINITION: Final = re.compile(rb'"(DataModel|KeySchema)"', re.IGNORECASE)
 _TEMPLATE: Final = re.compile(rb"AWS::(DynamoDB|Serverless)::")
 _DESIGN: Final = re.compile(rb"^[^\w\n]*\[tables[.\]]", re.MULTILINE)
@@ -45,13 +47,15 @@ _DESCRIPTION: Final = re.compile(rb'"(Table|TableDescription|TableName|Attribute
 
 
 class FileSource:
-    """Reads the tables of a template, a NoSQL Workbench model or a schema file.
+    """A reader of the tables in a template, a NoSQL Workbench model or a schema file.
 
     `report` gets a line for each warning. `incomplete` says that something in the file was skipped.
     """
 
     def __init__(self, source: StackSource, report: Callable[[str], None]) -> None:
-        self._source, self._path, self._report = source, source.path, report
+        self._source = source
+        self._path = source.path
+        self._report = report
         self._content = b""
         self.incomplete = False
 
@@ -68,7 +72,7 @@ class FileSource:
         return found
 
     def _cause(self, error: TemplateError) -> str:
-        """Say what is wrong with a file that was tried as a template, and may be none."""
+        """Explain why the file did not load as a template, allowing that it may be another kind of file."""
         if _DESIGN.search(self._content):
             return f"{self._path} is a design file already; run trizone design check on it."
         if not isinstance(error, NotATemplateError):
@@ -80,6 +84,7 @@ class FileSource:
         return f"{error} It is no NoSQL Workbench model or schema file either."
 
     def _is_model(self) -> bool:
+        """Read the file, and return whether it is a Workbench model or a schema file rather than a template."""
         if self._path.is_dir():
             return False
         if self._path.stat().st_size > SOURCE_BYTES_MAX or not self._path.is_file():
@@ -88,7 +93,10 @@ class FileSource:
         return b'"DataModel"' in content or bool(_DEFINITION.search(content) and not _TEMPLATE.search(content))
 
     def _from_model(self) -> list[TableSource]:
-        source, findings, rows = self._source, Findings(), defaultdict[str, list[FileRow]](list)
+        """Return the tables of a Workbench model or a schema file, with their sample items."""
+        source = self._source
+        findings = Findings()
+        rows: defaultdict[str, list[FileRow]] = defaultdict(list)
         if source.name or source.parameters or source.stage or source.cdk_stack:
             raise CommandError(f"{self._path} is no template, so it takes no name, parameter or stage.")
         errors: list[FileRow] = []
@@ -107,10 +115,14 @@ class FileSource:
         found = []
         for name, definition in findings.definitions.items():
             table = _table(name or self._path.stem, checked_schema(definition, str(self._path)))
-            found.append(self._with_items(table, rows[name] or (rows[""] if len(findings.definitions) == 1 else [])))
+            table_rows = rows[name]
+            if not table_rows and len(findings.definitions) == 1:
+                table_rows = rows[""]  # rows that name no table belong to the only one
+            found.append(self._with_items(table, table_rows))
         return found
 
     def _with_items(self, table: Table, rows: list[FileRow]) -> TableSource:
+        """Return the table with its valid rows as sample items. Of rows with the same key, the last wins."""
         kept: dict[bytes, FileRow] = {}
         if len(rows) > ITEMS_MAX:
             self._report(f"{self._path}: Only the first {ITEMS_MAX:,} items of {table.name} are read.")
@@ -143,8 +155,10 @@ class FileSource:
         template = StackTemplate(loaded.document, scope, loaded.parameters)
         triggers = [each.logical_id for each in template.resources.values() if each.type == kinds.MAPPING]
         triggers += (each.logical_id for each in template.skipped if each.type == kinds.MAPPING)
-        for warning in (*template.warnings, *(f"The parameter {each} is not used." for each in template.unused)):
-            if not any(f": {name}{end}" in warning for name in triggers for end in ".:"):
+        unused = [f"The parameter {each} is not used." for each in template.unused]
+        for warning in (*template.warnings, *unused):
+            is_about_trigger = any(f": {name}{end}" in warning for name in triggers for end in ".:")
+            if not is_about_trigger:
                 self._report(warning)
         for logical_id, resource in template.resources.items():
             if resource.type in (kinds.TABLE, kinds.GLOBAL_TABLE):
@@ -163,12 +177,14 @@ def _definition(kind: str, properties: dict[str, Any], scope: StackScope) -> Def
         return define_table(properties, {})
     replicas = properties.get("Replicas")
     regions = [each.get("Region") for each in replicas if isinstance(each, dict)] if isinstance(replicas, list) else []
-    return define_global_table(
-        properties, {}, scope.region if scope.region in regions or not regions else str(regions[0])
-    )
+    region = scope.region
+    if regions and region not in regions:
+        region = str(regions[0])
+    return define_global_table(properties, {}, region)
 
 
 def _valid_name(name: str) -> str:
+    """Adjust a name to DynamoDB's rules for table names."""
     return re.sub("[^A-Za-z0-9_.-]", "_", name).ljust(3, "_")[:255]
 
 
@@ -191,17 +207,20 @@ def live_table(client: RouterClient, name: str) -> TableSource:
         if error.type == "ResourceNotFoundException":
             raise CommandError(f"There is no table {name}.", code=1) from None
         raise
-    count, size = (described["Table"].get(member, 0) for member in ("ItemCount", "TableSizeBytes"))
+    count = described["Table"].get("ItemCount", 0)
+    size = described["Table"].get("TableSizeBytes", 0)
     table = _table(
         described["Table"]["TableName"], schema_of(described | client.call("DescribeTimeToLive", TableName=name))
     )
-    wanted = min(ITEMS_MAX, max(SEGMENTS, SAMPLE_BYTES * max(1, count) // max(1, size)))
+    items_that_fit = SAMPLE_BYTES * max(1, count) // max(1, size)
+    wanted = min(ITEMS_MAX, max(SEGMENTS, items_that_fit))
     found = _spread_sample(client, table, wanted) if count > wanted else _start(client, table, wanted)
     items = {row_key(table.keys, table.attribute_types, item): canonical_item(item) for item in found}
     return TableSource(table, list(items.values()), [""] * len(items), max(count, len(items)))
 
 
 def _start(client: RouterClient, table: Table, wanted: int, **segment: int) -> list[Item]:
+    """Return the first `wanted` items of a table, or of one Scan segment."""
     return list(islice(client.listed("Scan", "Items", "Key", TableName=table.name, Limit=wanted, **segment), wanted))
 
 
@@ -212,7 +231,8 @@ def _spread_sample(client: RouterClient, table: Table, wanted: int) -> Iterator[
     """
     share = wanted // SEGMENTS
     for segment in range(SEGMENTS):
-        items, name = _start(client, table, share, Segment=segment, TotalSegments=SEGMENTS), table.keys.hash[0]
+        items = _start(client, table, share, Segment=segment, TotalSegments=SEGMENTS)
+        name = table.keys.hash[0]
         if len(items) == share > 1 and items[0][name] == items[-1][name]:
             condition = {name: {"ComparisonOperator": "EQ", "AttributeValueList": [items[0][name]]}}
             request = {"TableName": table.name, "KeyConditions": condition, "ScanIndexForward": False}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Callable
-from functools import partial, reduce
+from functools import partial
 from typing import TypeAlias
 
 from trizone.errors import CommandError
@@ -27,8 +27,10 @@ def define_completion(build: ParserFactory, command: Parser) -> None:
 
 
 def _help(build: ParserFactory, arguments: argparse.Namespace) -> None:
-    top = build(arguments.words[0] if arguments.words else "--help")
-    reduce(Parser.command, arguments.words, top).print_help()
+    parser = build(arguments.words[0] if arguments.words else "--help")
+    for word in arguments.words:
+        parser = parser.command(word)
+    parser.print_help()
 
 
 def _completion(build: ParserFactory, arguments: argparse.Namespace) -> None:
@@ -41,9 +43,13 @@ def _completion(build: ParserFactory, arguments: argparse.Namespace) -> None:
         ) from None
     top = build(None)
     paths = {"DIR": shtab.DIRECTORY} | dict.fromkeys(("FILE", "FOLDER", "SOURCE", "PROGRAM"), shtab.FILE)
-    for action in (action for command in top.walk() for action in command._actions):
-        if action.metavar in paths:
-            vars(action)["complete"] = paths[action.metavar]
+    for command in top.walk():
+        for action in command._actions:
+            if action.metavar in paths:
+                vars(action)["complete"] = paths[action.metavar]
+    # After `trizone help`, complete the name of one command.
     for action in top.command("help")._get_positional_actions():
-        action.choices, action.nargs, action.help = list(top.commands), None, "command"
+        action.choices = list(top.commands)
+        action.nargs = None
+        action.help = "command"
     print(shtab.complete(top, arguments.shell))

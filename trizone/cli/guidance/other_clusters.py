@@ -16,7 +16,7 @@ _THIS_MACHINE = (HOST, ALL_ADDRESSES, "localhost", "::1")
 
 
 def advice_after(error: BaseException | None, arguments: argparse.Namespace) -> str:
-    """Return `other_cluster` if the error, or one that it replaced, says that the command's cluster is missing."""
+    """Return a hint at another cluster if the error, or one in its chain, says that none was found. Else return ""."""
     if error is None or "url" not in arguments:  # the advice is about the options of `add_target`
         return ""
     named = arguments.url or arguments.endpoint
@@ -27,13 +27,18 @@ def advice_after(error: BaseException | None, arguments: argparse.Namespace) -> 
 
 
 def other_cluster(tried_port: int | None = None) -> str:
-    """Return a space and a sentence with the option for a local cluster, or "". The SDKs' endpoint comes first."""
+    """Return a sentence that says how to reach a running local cluster, or "" if there is none.
+
+    It starts with a space, to be appended to a message. The endpoint in the AWS SDKs' variables is preferred.
+    """
     from trizone.toolkit.local.discovery import running_clusters  # other errors need no asyncio
 
     clusters = [each for each in running_clusters() if each.port != tried_port]
-    if (found := _sdk_endpoint()) and found[1].port != tried_port:
+    found = _sdk_endpoint()
+    if found and found[1].port != tried_port:
         variable, endpoint = found
-        if not (clusters := [each for each in clusters if each.port == endpoint.port]):
+        clusters = [each for each in clusters if each.port == endpoint.port]
+        if not clusters:
             return f" {variable} names a server on this machine; use it with --endpoint {shlex.quote(str(endpoint))}."
     if not clusters:
         return ""
@@ -44,6 +49,7 @@ def other_cluster(tried_port: int | None = None) -> str:
 
 
 def _sdk_endpoint() -> tuple[str, Endpoint] | None:
+    """Return the AWS variable that sets the SDKs' endpoint and its value, if that is on this machine."""
     for variable in _VARIABLES:
         with suppress(argparse.ArgumentTypeError):
             endpoint = parse_endpoint(os.environ.get(variable, ""))

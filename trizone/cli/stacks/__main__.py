@@ -1,4 +1,7 @@
-"""The deployment of `trizone up --stack`: python -m trizone.cli.stacks ENDPOINT DATA FILE [the template's options]."""
+"""Deploys the template of `trizone up --stack`, in a child process of the launcher.
+
+Usage: python -m trizone.cli.stacks ENDPOINT DATA FILE [the template's options]
+"""
 
 from __future__ import annotations
 
@@ -24,13 +27,14 @@ UPGRADE_TIMEOUT_S: Final = 60
 
 
 def _deploy_when_upgraded(arguments: argparse.Namespace) -> None:
+    """Deploy, retrying each second while the cluster has not yet enabled the features of its new version."""
     for second in range(UPGRADE_TIMEOUT_S):
         try:
             return _deploy(arguments)
         except RefusedError as error:
             if error.reason is not Reason.NOT_UPGRADED:
                 raise
-        if not second:
+        if second == 0:
             warn("Waiting for the feature level of this version, which stacks need.")
         time.sleep(1)
     return _deploy(arguments)
@@ -52,7 +56,7 @@ if __name__ == "__main__":
     except ItemsAtRiskError as error:
         values = ", with your parameters," if given.parameter else ""  # which may be secret
         given.parameter = []
-        # It asks first, for it may plan something else without the parameters.
+        # The suggested command asks for confirmation, because its plan may differ without the parameters.
         command = shlex.join(["trizone", "stack", "deploy", *template_words(given), f"--data={given.data}"])
         sys.exit(
             printable(f"{error} Nothing was changed. To go ahead, start without the stack and run{values} {command}")

@@ -1,4 +1,7 @@
-"""What `trizone stack` does and prints. No text of a template can steer the terminal or a shell."""
+"""Runs the subcommands of `trizone stack`, which deploy templates, and prints their results.
+
+Text from a template is escaped, so that it cannot control the terminal or inject commands into a shell.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +62,7 @@ def deploy(arguments: argparse.Namespace) -> None:
 
 
 def plan(arguments: argparse.Namespace) -> None:
-    """Show what a template changes, and fail if deploying it would."""
+    """Show what a template would change. Raises RefusedError if the deployment would fail."""
     with StackClient(_router(arguments), warn).planned(source_of(arguments)) as proposed:
         if arguments.json:
             shown = {name: asdict(proposed)[name] for name in ("name", "changes", "skipped", "warnings")}
@@ -92,7 +95,8 @@ def delete(arguments: argparse.Namespace) -> None:
     """Delete a stack. As on AWS, a missing stack is no error. Among several regions, the user must name one."""
     router = client_for(arguments).router
     router.probe()
-    client, name = StackClient(router, say), arguments.stack_name or arguments.name or ""
+    client = StackClient(router, say)
+    name = arguments.stack_name or arguments.name or ""
     with _advice():
         existed = client.delete(name, delete_items=arguments.delete_items, confirm=confirm_loss)
     say(f"The stack {name} is deleted." if existed else f"There is no stack {name}.")
@@ -113,14 +117,16 @@ def deploy_at_start(router: RouterClient, arguments: argparse.Namespace, report:
 
 def source_of(arguments: argparse.Namespace) -> StackSource:
     """Return the template that is named by the options of `add_template_options`."""
-    choices = (
+    return StackSource(
+        arguments.stack,
+        arguments.name,
+        dict(arguments.parameter),
         arguments.stage,
         arguments.cdk_stack,
         arguments.adopt_tables,
         arguments.sam_env,
         wants_seeds(arguments),
     )
-    return StackSource(arguments.stack, arguments.name, dict(arguments.parameter), *choices)
 
 
 def seeds_of(router: RouterClient, arguments: argparse.Namespace) -> tuple[tuple[str, Path], ...]:
@@ -140,13 +146,14 @@ def warn(text: str) -> None:
 
 def show_plan(proposed: ProposedChanges, report: Callable[[str], None]) -> None:
     """Report the changes, skipped resources and warnings."""
-    changes, skipped = proposed.changes, proposed.skipped
+    changes = proposed.changes
     report(f"Plan for the stack {proposed.name}: {counted(len(changes), 'change') if changes else 'no changes'}.")
     rows = [(each.action, each.logical_id, each.type, _details(each)) for each in changes]
-    rows += [("skip", name, kind, "") for name, kind in skipped.items()]
+    rows += [("skip", name, kind, "") for name, kind in proposed.skipped.items()]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in rows:
-        report("  ".join(("", *map(str.ljust, row, widths))).rstrip())
+        cells = "  ".join(map(str.ljust, row, widths))
+        report(f"  {cells}".rstrip())
     for warning in proposed.warnings:
         report(f"Warning: {warning}")
 
@@ -166,7 +173,8 @@ def variables_of(stack: DeployedStack) -> dict[str, str]:
         for key, value in sorted(values.items()):
             name = f"{prefix}_" + re.sub("[^A-Za-z0-9]+|(?<=[a-z0-9])(?=[A-Z])", "_", key).upper()
             names = chain([name], (f"{name}_{number}" for number in count(2)))
-            variables[next(each for each in names if each not in variables)] = value
+            unused_name = next(each for each in names if each not in variables)
+            variables[unused_name] = value
     return variables
 
 
@@ -179,6 +187,7 @@ def _check(proposed: ProposedChanges, report: Callable[[str], None]) -> None:
 
 
 def _details(change: PlannedChange) -> str:
+    """Describe a change for the last column of the plan."""
     table = "the old table" if change.action == "replace" else "it"
     items = {True: "with its items", False: "while empty", None: "with any items"}[change.has_items]
     notes = (
@@ -194,6 +203,7 @@ def _details(change: PlannedChange) -> str:
 
 @contextmanager
 def _advice() -> Iterator[None]:
+    """Tell the user how to continue if the block is interrupted, or refuses to delete items."""
     try:
         yield
     except ItemsAtRiskError as error:

@@ -69,12 +69,18 @@ def add_template_options(command: argparse.ArgumentParser, *, adopts: bool = Fal
 
 def template_words(arguments: argparse.Namespace) -> list[str]:
     """Return the template, if any, and its options as words for another command line. Raises CommandError."""
-    options = [("--name", arguments.name), ("--stage", arguments.stage), ("--cdk-stack", arguments.cdk_stack)]
-    options += [("--sam-env", arguments.sam_env)]
+    options = [
+        ("--name", arguments.name),
+        ("--stage", arguments.stage),
+        ("--cdk-stack", arguments.cdk_stack),
+        ("--sam-env", arguments.sam_env),
+    ]
     options += [("--parameter", f"{key}={value}") for key, value in arguments.parameter]
     words = [f"{option}={value}" for option, value in options if value is not None]
-    words += ["--adopt-tables"] if arguments.adopt_tables else []
-    words += ["--seed"] if wants_seeds(arguments) else []
+    if arguments.adopt_tables:
+        words.append("--adopt-tables")
+    if wants_seeds(arguments):
+        words.append("--seed")
     if words and arguments.stack is None:
         raise CommandError(f"{words[0].partition('=')[0]} needs --stack.")
     return [str(arguments.stack.absolute()), *words] if arguments.stack else []

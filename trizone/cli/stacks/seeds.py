@@ -9,6 +9,7 @@ from pathlib import Path
 
 def wants_seeds(arguments: argparse.Namespace) -> bool:
     """Return whether --seed means the template's own seeds: as a flag, or with the same file as --stack."""
-    if not isinstance(seed := getattr(arguments, "seed", None), Path):
+    seed = getattr(arguments, "seed", None)
+    if not isinstance(seed, Path):
         return seed is True
     return arguments.stack is not None and os.path.isfile(seed) and seed.resolve() == arguments.stack.resolve()

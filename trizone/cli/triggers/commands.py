@@ -1,4 +1,7 @@
-"""The options of `trizone trigger run`, `list`, `failures` and `delete`."""
+"""Defines the options of `trizone trigger run`, `list`, `failures` and `delete`.
+
+A *mapping* is Lambda's event source mapping, which connects a table's stream to a function.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +62,8 @@ _MAPPING_OPTIONS: dict[str, dict[str, Any]] = {
 
 
 def _variable(text: str) -> tuple[str, str]:
-    if not (found := re.fullmatch(r"([A-Za-z_][A-Za-z0-9_]*)=(.*)", text, re.DOTALL)):
+    found = re.fullmatch(r"([A-Za-z_][A-Za-z0-9_]*)=(.*)", text, re.DOTALL)
+    if not found:
         raise argparse.ArgumentTypeError(f"{text!r} is not NAME=VALUE")
     return found[1], found[2]
 
@@ -88,7 +92,8 @@ def define_trigger(trigger: Parser) -> None:
 def _manage(arguments: argparse.Namespace) -> None:
     from trizone.cli.triggers.listing import delete_mapping, list_failures, list_mappings
 
-    {"list": list_mappings, "failures": list_failures, "delete": delete_mapping}[arguments.action](arguments)
+    actions = {"list": list_mappings, "failures": list_failures, "delete": delete_mapping}
+    actions[arguments.action](arguments)
 
 
 def _run(arguments: argparse.Namespace) -> None:

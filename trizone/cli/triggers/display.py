@@ -1,4 +1,4 @@
-"""What `trizone trigger run` prints. No text of a user or a handler can steer the terminal."""
+"""Prints the batches, output and errors of a handler for `trizone trigger run`, with control characters escaped."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from trizone.toolkit.terminal.text import counted, printable
 
 RECORDS_SHOWN: Final = 5
 TEXT_MAX: Final = 300
-"""Of a key or a result."""
+"""The most characters that are shown of a record's key or a handler's result."""
 DETAILS_MAX: Final = 100
 
 
@@ -30,7 +30,9 @@ class Display:
     def __init__(
         self, closed: Callable[[], None], label: str = "", *, events: bool = False, quiet: bool = False
     ) -> None:
-        self._closed, self._events, self._quiet = closed, events, quiet
+        self._closed = closed
+        self._events = events
+        self._quiet = quiet
         self._prefix = f"[{label}] " if label else ""
         self._numbers = count(1)
         self._load_error = ""
@@ -57,10 +59,16 @@ class Display:
 
     def calling(self, batch: RecordBatch) -> Callable[[bytes | HandlerError, float], None]:
         """Announce a batch, and return the function that prints its result."""
-        self._load_error, name, records = "", f"Batch {next(self._numbers)}", batch.records
+        self._load_error = ""
+        name = f"Batch {next(self._numbers)}"
+        records = batch.records
         if not self._quiet:
-            more = [f"and {len(records) - RECORDS_SHOWN} more"] if len(records) > RECORDS_SHOWN else []
-            details = [batch.event().decode()] if self._events else [*map(_summary, records[:RECORDS_SHOWN]), *more]
+            if self._events:
+                details = [batch.event().decode()]
+            else:
+                details = [_summary(record) for record in records[:RECORDS_SHOWN]]
+                if len(records) > RECORDS_SHOWN:
+                    details.append(f"and {len(records) - RECORDS_SHOWN} more")
             what = counted(len(records), "record") if records else "the end of a window"
             self.say(f"{name}: {what} of {batch.mapping.table_name}", details)
         return partial(self._ended, name)
@@ -72,9 +80,11 @@ class Display:
         self.say(f"{what}; see trizone trigger failures.")
 
     def _ended(self, name: str, result: bytes | HandlerError, seconds: float) -> None:
+        """Print the result or the error of the batch `name`."""
         took = f"{seconds * 1000:,.0f} ms"
         if isinstance(result, HandlerError):  # retries do not repeat the trace
-            before, self._error = self._error, repr((str(result), result.details))
+            before = self._error
+            self._error = repr((str(result), result.details))
             details = result.details[-DETAILS_MAX:] if self._error != before else ()
             self.say(f"{name} failed after {took}: {result}", details)
         elif not self._quiet:

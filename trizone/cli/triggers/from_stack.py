@@ -1,4 +1,8 @@
-"""Finds the handlers of a deployed template, for `trizone trigger run --stack`."""
+"""Finds the Lambda handlers of a deployed template, for `trizone trigger run --stack`.
+
+The local template says where each function's code is. The deployed stack supplies the tables' names, and the event
+source mappings ("triggers") that connect their streams to the functions.
+"""
 
 from __future__ import annotations
 
@@ -53,9 +57,13 @@ def stack_triggers(
 
 
 class _DeployedTemplate:
+    """A local template, evaluated with the parameters and resources of its deployed stack."""
+
     def __init__(self, arguments: argparse.Namespace, router: RouterClient, layers: Sequence[Layer]) -> None:
         self._added_layers = layers
-        self._arguments, self._router, client = arguments, router, StackClient(router)
+        self._arguments = arguments
+        self._router = router
+        client = StackClient(router)
         try:
             self._resolve(client, reads_nested=True)
         except (RefusedError, TemplateError) as error:  # the deployment may have left out the nested stacks, too
@@ -81,15 +89,18 @@ class _DeployedTemplate:
         say(f"Warning: The stack {name} was deployed from another folder, and the handlers take its records. {advice}")
 
     def _resolve(self, client: StackClient, *, reads_nested: bool) -> None:
+        """Load the template, find its stack, and evaluate the template for it. Raises CommandError without a stack."""
         arguments = self._arguments
         self._loaded = client.load(source_of(arguments), reads_nested=reads_nested)
         name = arguments.name or self._loaded.name
-        if (stack := client.find(name)) is None or stack["StackStatus"] == REVIEW:
+        stack = client.find(name)
+        if stack is None or stack["StackStatus"] == REVIEW:
             advice = "deploy it with trizone stack deploy, or give its --name"
             config = None if arguments.name or arguments.sam_env else find_config(project_folder(self._loaded.folder))
             unused = unused_settings(config) if config else []
             raise CommandError(" ".join((f"There is no stack {name}; {advice}.", *unused)), code=1)
-        self._stack, self._resources = stack, client.resources(name)
+        self._stack = stack
+        self._resources = client.resources(name)
         self._scope = scope_of(stack)
         parameters = remembered_parameters(stack) | dict(self._loaded.parameters)
         exports = cache(client.exports)
@@ -98,10 +109,13 @@ class _DeployedTemplate:
         )
 
     def triggers(self, scratch: Path) -> Iterator[tuple[Handler, Subscription, str]]:
+        """Yield the handler, subscription and function's logical id of each trigger that can run. Report the others."""
         functions, notes = handlers(self._loaded, self._template, cache(self._attribute))
-        skipped = (each for each in self._template.skipped if each.type == kinds.MAPPING and each.note)
-        for note in (*notes, *(f"The trigger {each.logical_id} is not deployed: {each.note}" for each in skipped)):
+        for note in notes:
             say(note)
+        for skipped in self._template.skipped:
+            if skipped.type == kinds.MAPPING and skipped.note:
+                say(f"The trigger {skipped.logical_id} is not deployed: {skipped.note}")
         mappings = {each["UUID"]: each for each in MappingClient(self._router).listed()}
         for number, function in enumerate(functions):
             if self._arguments.function not in (None, function.logical_id, function.function_name):
@@ -112,17 +126,22 @@ class _DeployedTemplate:
                 say(f"The function {function.logical_id} is not run. {error}")
                 continue
             for trigger in function.triggers:
-                if mapping := mappings.get(self._resources.get(trigger, {}).get("PhysicalResourceId")):
+                mapping_id = self._resources.get(trigger, {}).get("PhysicalResourceId")
+                if mapping := mappings.get(mapping_id):
                     yield handler, self._subscription(mapping), function.logical_id
                 else:
                     say(f"The trigger {trigger} is not deployed; deploy the template again.")
 
     def _handler(self, function: TemplateHandler, scratch: Path) -> Handler:
-        folder, layers = function.folder, list(self._layers(function, scratch))
+        """Locate a function's code and layers, and return its handler. Raises SetupError if it cannot run here."""
+        folder = function.folder
+        layers = list(self._layers(function, scratch))
         if function.inline_code is not None:
-            (folder := scratch / "code").mkdir(parents=True)
+            folder = scratch / "code"
+            folder.mkdir(parents=True)
             (folder / f"index{SUFFIXES[function.runtime][0]}").write_text(function.inline_code, "utf-8", "replace")
-        if wrong := [name for name, value in function.environment.items() if "=" in name or "\0" in name + value]:
+        wrong = [name for name, value in function.environment.items() if "=" in name or "\0" in name + value]
+        if wrong:
             raise SetupError(f"No process can have its variable {wrong[0]}.")
         if reserved := sorted(function.environment.keys() & RESERVED_VARIABLES):
             say(f"Lambda refuses to deploy {function.logical_id}, which sets the reserved {', '.join(reserved)}.")
@@ -173,16 +192,18 @@ class _DeployedTemplate:
         return Subscription(table, function_of(mapping), {}, None if is_current else mapping["UUID"])
 
     def _attribute(self, logical_id: str, name: str) -> Any:
+        """Resolve a Ref or GetAtt of a deployed resource. Return `PENDING` if its value is unknown."""
         if (resource := self._resources.get(logical_id)) is None:
             return PENDING
         physical = resource["PhysicalResourceId"]
         if resource["ResourceType"] in (kinds.TABLE, kinds.GLOBAL_TABLE) and name in ("Arn", "StreamArn"):
-            return (
-                self._scope.arn("dynamodb", f"table/{physical}") if name == "Arn" else self._stream(physical) or PENDING
-            )
+            if name == "Arn":
+                return self._scope.arn("dynamodb", f"table/{physical}")
+            return self._stream(physical) or PENDING
         return physical if name in ("Ref", "Id") else PENDING
 
     def _local_table(self, name: str) -> LocalTable | None:
+        """Describe the cluster's table of this name for the template's evaluation, or return None."""
         with suppress_api_errors("ResourceNotFoundException", "ValidationException"):
             stream = self._router.call("DescribeTable", TableName=name)["Table"].get("LatestStreamArn", "")
             is_foreign = all(each["PhysicalResourceId"] != name for each in self._resources.values())
@@ -192,6 +213,7 @@ class _DeployedTemplate:
         return None
 
     def _stream(self, table: str) -> str:
+        """Return the ARN of the table's stream, or "" if the table does not exist."""
         with suppress_api_errors("ResourceNotFoundException"):
             return stream_of(self._router, table)
         return ""

@@ -1,4 +1,8 @@
-"""`trizone trigger list`, `failures` and `delete`."""
+"""Runs `trizone trigger list`, `failures` and `delete`.
+
+A *mapping* is Lambda's event source mapping, which connects a table's stream to a function. Its *owner* is the process
+that currently delivers its records.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,8 @@ from trizone.toolkit.terminal.text import RED, YELLOW, Styled, print_table
 def list_mappings(arguments: argparse.Namespace) -> None:
     """Print all mappings. With --json, each has Lambda's members and those of its status."""
     with client_for(arguments).api() as router:
-        client, found = MappingClient(router), []
+        client = MappingClient(router)
+        found = []
         for mapping in _selected(client):
             with suppress_api_errors("ResourceNotFoundException"):  # it may be deleted meanwhile
                 found.append(mapping | client.status(mapping["UUID"]))
@@ -47,7 +52,8 @@ def delete_mapping(arguments: argparse.Namespace) -> None:
     """Delete the one mapping that the options name."""
     with client_for(arguments).api() as router:
         client = MappingClient(router)
-        mapping, *others = found = _selected(client, arguments.name, arguments.function)
+        found = _selected(client, arguments.name, arguments.function)
+        mapping, *others = found
         if others:
             names = ", ".join(f"{each['UUID']} ({function_of(each)})" for each in found)
             raise CommandError(f"The table has several mappings; name one by --function or by its UUID: {names}.")
@@ -56,6 +62,10 @@ def delete_mapping(arguments: argparse.Namespace) -> None:
 
 
 def _selected(client: MappingClient, name: str | None = None, function: str | None = None) -> list[dict[str, Any]]:
+    """Return the mappings that match `name` (a table or a UUID) and `function`.
+
+    Raises CommandError if either is given and no mapping matches.
+    """
     found = [
         each
         for each in client.listed()
@@ -68,14 +78,15 @@ def _selected(client: MappingClient, name: str | None = None, function: str | No
 
 
 def _row(each: dict[str, Any]) -> tuple[object, ...]:
-    lag, error = each["LagSeconds"], each["LastError"]
+    lag = each["LagSeconds"]
+    error = each["LastError"]
     if error and each["LastErrorTime"]:
         error = f"{time.strftime('%Y-%m-%d %H:%M:%S', time.localtime(each['LastErrorTime']))} {error}"
     if each["State"] == "Enabled" and not each["OwnerIsAlive"]:
         if each["Owner"]:
             error = "Its owner saves no checkpoints: it has died, or the disks are full"
-        elif "lambda_endpoint" in (result := each["LastProcessingResult"]):
-            error = result.removeprefix("PROBLEM: ")
+        elif "lambda_endpoint" in each["LastProcessingResult"]:
+            error = each["LastProcessingResult"].removeprefix("PROBLEM: ")
     return (
         table_of(each),
         function_of(each),
@@ -98,7 +109,8 @@ def _state(each: dict[str, Any]) -> Styled:
 
 
 def _failure_row(mapping: dict[str, Any], failure: dict[str, Any]) -> tuple[object, ...]:
-    request, batch = failure["requestContext"], failure["DDBStreamBatchInfo"]
+    request = failure["requestContext"]
+    batch = failure["DDBStreamBatchInfo"]
     return (
         failure["timestamp"],
         table_of(mapping),
