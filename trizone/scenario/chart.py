@@ -1,4 +1,4 @@
-"""Draws a run as SVG: faults and the cluster's events, then rate, latency and errors on the same time axis."""
+"""Draws the chart of a scenario's report as SVG: faults, events, rate, latency and errors on one time axis."""
 
 from __future__ import annotations
 
@@ -10,12 +10,26 @@ from typing import NamedTuple
 from trizone.scenario.chronicle import Chronicle, FaultSpan, RunEvent
 from trizone.toolkit.terminal.text import printable
 
-WIDTH, LEFT, RIGHT = 960, 104, 940
-LANE, EVENT_LANE, PANEL, GAP = 28, 18, 96, 42
-LABEL_MAX, LANES_MAX = 70, 12
+# Horizontal positions, in pixels: the width of the picture, and the two ends of the time axis.
+WIDTH = 960
+LEFT = 104
+RIGHT = 940
+# Heights, in pixels: a row ("lane") of faults, a row of events, a bar chart ("panel"), and the gap above a panel.
+LANE = 28
+EVENT_LANE = 18
+PANEL = 96
+GAP = 42
+LABEL_MAX = 70
+"""The most characters in a fault's label."""
+LANES_MAX = 12
 CHARACTER = 7
-"""About the width of one."""
-_PURPLE, _BLUE, _RED, _AMBER, _GREEN, _GREY = "#7b5ea7", "#2b7bba", "#c8372d", "#d98a00", "#1a7f37", "#4a5560"
+"""The approximate width of one character, in pixels."""
+_PURPLE = "#7b5ea7"
+_BLUE = "#2b7bba"
+_RED = "#c8372d"
+_AMBER = "#d98a00"
+_GREEN = "#1a7f37"
+_GREY = "#4a5560"
 _EVENTS = {
     "down": ("node down", _RED),
     "leader": ("leader change", _AMBER),
@@ -25,24 +39,33 @@ _EVENTS = {
 
 
 class _Bars(NamedTuple):
+    """One series of a bar chart, with a value for each interval."""
+
     name: str
     colour: str
     values: list[float]
 
 
 def chart(chronicle: Chronicle, seconds: float) -> str:
-    """The picture of a run of this length, as an SVG element."""
-    intervals, step = chronicle.traffic.intervals, chronicle.traffic.step_s
+    """Return the SVG element for a run that lasted `seconds`."""
+    intervals = chronicle.traffic.intervals
+    step = chronicle.traffic.step_s
     seconds = max(seconds, step * len(intervals), step)
-    scale = (RIGHT - LEFT) / seconds
+    scale = (RIGHT - LEFT) / seconds  # pixels per second
     labels = list(_place_labels(chronicle.faults, scale))
     kinds = [kind for kind in _EVENTS if any(each.kind == kind for each in chronicle.events)]
-    events_top = LANE * (max((lane for lane, _, _ in labels), default=-1) + 1) + 6
+    fault_lanes = max((lane for lane, _, _ in labels), default=-1) + 1
+    events_top = LANE * fault_lanes + 6
     top = events_top + EVENT_LANE * len(kinds)
-    rate_base, latency_base, bottom = (top + number * (PANEL + GAP) for number in (1, 2, 3))
+    rate_base = top + GAP + PANEL
+    latency_base = rate_base + GAP + PANEL
+    bottom = latency_base + GAP + PANEL
+
     parts = []
     for span, (lane, label_left, label) in zip(chronicle.faults, labels, strict=True):
-        left, y, width = LEFT + span.began * scale, LANE * lane + 22, max(2.0, (span.ended - span.began) * scale)
+        left = LEFT + span.began * scale
+        y = LANE * lane + 22
+        width = max(2.0, (span.ended - span.began) * scale)
         parts += [_box(left, y, width, bottom - y, _PURPLE, 0.1), _box(left, y, width, 5, _PURPLE)]
         parts.append(_text(label_left, y - 5, label))
     for number, kind in enumerate(kinds, 1):
@@ -61,7 +84,8 @@ def chart(chronicle: Chronicle, seconds: float) -> str:
     parts += _panel(latency_base, "Latency with retries, in ms", latency, step * scale, is_logarithmic=True)
     parts += _panel(bottom, "Errors and retries per second", errors, step * scale)
     tick = _round_up(seconds / 12)
-    for at in (number * tick for number in range(int(seconds / tick) + 1)):
+    for number in range(int(seconds / tick) + 1):
+        at = number * tick
         x = LEFT + at * scale
         parts += [_box(x, bottom, 1, 5, "#888"), _text(x, bottom + 19, f"{at:g} s", "middle")]
     return (
@@ -72,7 +96,10 @@ def chart(chronicle: Chronicle, seconds: float) -> str:
 
 
 def _place_labels(spans: Sequence[FaultSpan], scale: float) -> Iterator[tuple[int, float, str]]:
-    """Each fault's lane, and the place and text of its label. Faults without room share a lane, and have no label."""
+    """Yield each fault's lane, and the x position and text of its label.
+
+    A fault takes the first lane in which it overlaps no other. Those that fit in none share an extra lane, unlabelled.
+    """
     ends = [0.0] * LANES_MAX
     for span in spans:
         label = printable(span.label)
@@ -87,10 +114,12 @@ def _place_labels(spans: Sequence[FaultSpan], scale: float) -> Iterator[tuple[in
 
 
 def _event_lane(events: Sequence[RunEvent], y: float, bottom: float, scale: float) -> Iterator[str]:
+    """Yield the SVG for events of one kind: a row of dots at `y`, each with a line down to `bottom`."""
     name, colour = _EVENTS[events[0].kind]
     yield _text(LEFT - 8, y + 4, name, "end") + _box(LEFT, y, RIGHT - LEFT, 1, "#e6e8eb")
     for event in events:
-        x, title = LEFT + event.at * scale, escape(printable(event.text))
+        x = LEFT + event.at * scale
+        title = escape(printable(event.text))
         yield _box(x - 0.5, y, 1, bottom - y, colour, 0.3)
         yield f'<circle cx="{x:.1f}" cy="{y:.1f}" r="5" fill="{colour}" stroke="#fff"><title>{title}</title></circle>'
 
@@ -98,6 +127,7 @@ def _event_lane(events: Sequence[RunEvent], y: float, bottom: float, scale: floa
 def _panel(
     base: float, title: str, series: list[_Bars], width: float, *, is_logarithmic: bool = False
 ) -> Iterator[str]:
+    """Yield the SVG of a bar chart whose baseline is at y = `base`, with `width` pixels for each interval."""
     highest = max([2.0, *(value for bars in series for value in bars.values)])
     decades = math.ceil(math.log10(highest))
     lines = [10.0**power for power in range(decades + 1)] if is_logarithmic else [0, _round_up(highest)]
@@ -111,7 +141,8 @@ def _panel(
         yield _box(LEFT, y, RIGHT - LEFT, 1, "#e6e8eb") + _text(LEFT - 8, y + 4, f"{value:,.0f}", "end")
     for place, (name, colour, values) in enumerate(series, 1):
         if name:
-            x, y = RIGHT - 72 * place, base - PANEL - 10
+            x = RIGHT - 72 * place
+            y = base - PANEL - 10
             yield _box(x, y - 9, 10, 10, colour) + _text(x + 14, y, name)
         for number, value in enumerate(values):
             if value:
@@ -121,7 +152,7 @@ def _panel(
 
 
 def _round_up(value: float) -> float:
-    """The next of 1, 2, 5, 10, 20 and so on, in any decade."""
+    """Round up to 1, 2 or 5 times a power of ten."""
     unit = 10.0 ** math.floor(math.log10(value))
     return next(factor * unit for factor in (1, 2, 5, 10) if factor * unit >= value)
 

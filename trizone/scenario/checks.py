@@ -1,4 +1,4 @@
-"""One line of a verdict, and the evidence from which it is made."""
+"""Defines the result of one check in a scenario's report, and collects the evidence for it during the run."""
 
 from __future__ import annotations
 
@@ -24,22 +24,24 @@ class ScenarioCheck(NamedTuple):
 
     @property
     def result(self) -> str:
-        """The word for `passed`."""
+        """The outcome as a word: "passed", "failed" or "undecided"."""
         return {True: "passed", False: "failed", None: "undecided"}[self.passed]
 
 
 class CheckEvidence:
-    """Collects from any thread what speaks for and against an expectation. It counts `noun`s, such as "read"."""
+    """A thread-safe collector of the evidence for one check. `noun` names what it counts, such as "read"."""
 
     def __init__(self, name: str, expected: str, noun: str) -> None:
-        self._name, self._expected, self._noun = name, expected, noun
+        self._name = name
+        self._expected = expected
+        self._noun = noun
         self._checked = self._violations = 0
         self._proofs: list[str] = []
         self._doubt = ""
         self._lock = threading.Lock()
 
     def count(self, number: int = 1) -> None:
-        """Note that so many more were checked."""
+        """Add to the number of things checked."""
         with self._lock:
             self._checked += number
 
@@ -51,13 +53,14 @@ class CheckEvidence:
                 self._proofs.append("\n".join([summary, *map(str, operations)]))
 
     def doubt(self, reason: str) -> None:
-        """Note that a part could not be checked."""
+        """Record why a part could not be checked. Only the first reason is kept."""
         self._doubt = self._doubt or reason
 
     def check(self) -> ScenarioCheck:
-        """It passes only if something was checked, and nothing is wrong or in doubt."""
+        """Return the result: failed after a violation, undecided after a doubt or with nothing checked, else passed."""
         if self._violations:
             observed = f"{counted(self._violations, 'violation')}, first: {self._proofs[0].splitlines()[0]}"
             return ScenarioCheck(self._name, False, self._expected, observed, tuple(self._proofs))
         observed = self._doubt or f"{counted(self._checked, self._noun)} checked"
-        return ScenarioCheck(self._name, None if self._doubt or not self._checked else True, self._expected, observed)
+        passed = None if self._doubt or not self._checked else True
+        return ScenarioCheck(self._name, passed, self._expected, observed)

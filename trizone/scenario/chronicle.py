@@ -1,4 +1,4 @@
-"""Records what happens in a run and when, and tells the terminal."""
+"""Records the faults, events and traffic of a scenario's run for its report, and prints them as progress."""
 
 from __future__ import annotations
 
@@ -18,7 +18,11 @@ EventKind: TypeAlias = Literal["down", "leader", "rebuild", "recovery", "note"]
 
 @dataclass
 class FaultSpan:
-    """When a fault was in effect. `hits` is None unless it counts requests. `problem` says why it fell short."""
+    """The period in which a fault was in effect.
+
+    `hits` counts the affected requests, and is None for a fault that does not act on requests. `problem` says why the
+    fault did not run as planned.
+    """
 
     label: str
     began: float
@@ -36,7 +40,7 @@ class RunEvent(NamedTuple):
 
 
 class Chronicle:
-    """All times are seconds after `began`, which is a time of `time.monotonic`."""
+    """The record of one run. All its times are seconds after `began`, which is a time of `time.monotonic`."""
 
     def __init__(self) -> None:
         self.began = time.monotonic()
@@ -45,7 +49,7 @@ class Chronicle:
         self.traffic = TrafficSeries()
 
     def now(self) -> float:
-        """The run's time."""
+        """Return the seconds since the run began."""
         return time.monotonic() - self.began
 
     def say(self, text: str) -> None:
@@ -67,7 +71,7 @@ class Chronicle:
         return span
 
     def end_fault(self, span: FaultSpan) -> None:
-        """Record that it ends now."""
+        """Record that the fault ends now."""
         span.ended = self.now()
         self.say(f"Fault ends: {span.label}")
 

@@ -1,4 +1,4 @@
-"""Reads a scenario file."""
+"""Reads and validates a scenario: a TOML file with a timeline of faults, and what clients expect despite them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _Seconds = Annotated[float, Meta(gt=0, le=3600)]
 
 
 class Expectations(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The table `expect`."""
+    """The `[expect]` section of a scenario file. A call is *abandoned* if the client gives up retrying it."""
 
     write_pause_under: _Seconds | None = None
     read_pause_under: _Seconds | None = None
@@ -57,12 +57,12 @@ class Scenario(NamedTuple):
 
 
 def shipped() -> dict[str, Path]:
-    """The files of the scenarios that come with Trizone, by name."""
+    """Return the files of the scenarios that come with Trizone, by name."""
     return {path.stem: path for path in sorted(LIBRARY.glob("*.toml"))}
 
 
 def read_scenario(name: str) -> Scenario:
-    """The scenario in this file, or the shipped one of this name. Raises CommandError."""
+    """Read the scenario in the file `name`, or else the shipped one of that name. Raises CommandError."""
     try:
         path = Path(name) if Path(name).is_file() else shipped().get(name, Path(name))
         file = msgspec.convert(parse_toml(read_limited(path)), _ScenarioFile)

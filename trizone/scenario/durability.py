@@ -1,7 +1,8 @@
-"""Compares the items at the end of a run with the writes that the client saw acknowledged.
+"""Finds lost and repeated writes, by comparing the items at the end of a run with the requests of the user's program.
 
 Each item's writes are replayed from its value at the start. A write without a reply may or may not have been applied,
-so the replay yields a set of possible results.
+so the replay yields a set of possible results. A *call* is the list of attempts at one request: the first and its
+retries. Items are compared as canonical bytes, and `_ABSENT` stands for a missing item.
 """
 
 from __future__ import annotations
@@ -38,7 +39,8 @@ class TableStart(NamedTuple):
     is_whole: bool
 
 
-EMPTY_START, UNKNOWN_START = TableStart((), is_whole=True), TableStart((), is_whole=False)
+EMPTY_START = TableStart((), is_whole=True)
+UNKNOWN_START = TableStart((), is_whole=False)
 
 
 class TableContent(NamedTuple):
@@ -49,20 +51,21 @@ class TableContent(NamedTuple):
     start: TableStart = EMPTY_START
 
     def key_of(self, item: Item) -> bytes:
-        """An item's key, in canonical form."""
+        """Return an item's key as canonical bytes."""
         return dump(canonical_item({name: item[name] for name in self.key_names}))
 
     def by_key(self, items: Sequence[Item]) -> dict[bytes, bytes]:
-        """These items and their keys, in canonical form."""
+        """Return the items by their keys, both as canonical bytes."""
         return {self.key_of(item): dump(canonical_item(item)) for item in items}
 
 
 @dataclass
 class ItemAudit:
-    """`lost` and `repeated` name items. `unchecked` counts the writes whose result cannot be derived.
+    """The result of `audit`.
 
-    `unknown_start` counts the items that were only updated, from a value that was not read. `proofs` has the last
-    writes of the first wrong items.
+    `lost` and `repeated` name the items with a lost write, or one applied twice. `unchecked` counts the writes whose
+    result cannot be derived. `unknown_start` counts the items that were only updated, from a value that was not read.
+    `proofs` describes the last writes of the first few wrong items.
     """
 
     checked: int = 0
@@ -74,6 +77,8 @@ class ItemAudit:
 
 
 class _ItemWrite(NamedTuple):
+    """One attempt's Put, Update or Delete of one item."""
+
     attempt: CallAttempt
     kind: str
     request: dict[str, Any]
@@ -88,7 +93,7 @@ def audit(calls: Sequence[Sequence[CallAttempt]], tables: Mapping[str, TableCont
     deleted = {
         table_name(each.request["TableName"]): each.began for each in effective if each.operation == "DeleteTable"
     }
-    opaque = set()
+    opaque = set()  # the tables written through PartiQL, which cannot be replayed
     for text in (text for each in effective if each.access == "write" for text in each.statements):
         result.unchecked += 1
         with suppress(ApiError):
@@ -100,14 +105,16 @@ def audit(calls: Sequence[Sequence[CallAttempt]], tables: Mapping[str, TableCont
             result.unchecked += 1
             continue
         with suppress(KeyError, ApiError):  # an invalid write whose error the client never saw
-            by_item[name, tables[name].key_of(write.request.get("Item") or write.request["Key"])].append(write)
+            key = tables[name].key_of(write.request.get("Item") or write.request["Key"])
+            by_item[name, key].append(write)
     stored = {name: table.by_key(table.items) for name, table in tables.items()}
     starts = {name: table.by_key(() if name in deleted else table.start.items) for name, table in tables.items()}
     for (name, key), writes in by_item.items():
         writes.sort(key=lambda each: each.attempt.began)
         is_start_known = tables[name].start.is_whole or key in starts[name]
         if is_start_known or any(each.kind != "Update" and not each.attempt.failed for each in writes):
-            start, end = starts[name].get(key, _ABSENT), stored[name].get(key, _ABSENT)
+            start = starts[name].get(key, _ABSENT)
+            end = stored[name].get(key, _ABSENT)
             _judge(result, f"{name} {key.decode()}", writes, start=start, stored=end, began=began)
         elif any(not each.attempt.failed for each in writes):
             result.unknown_start += 1
@@ -115,7 +122,7 @@ def audit(calls: Sequence[Sequence[CallAttempt]], tables: Mapping[str, TableCont
 
 
 def written_items(calls: Sequence[Sequence[CallAttempt]]) -> dict[str, list[Item]]:
-    """The items or keys that the calls may have written, by table."""
+    """Return the items or keys that the calls may have written, by table."""
     found = defaultdict(list)
     for write in _writes(calls):
         found[table_name(write.request["TableName"])].append(write.request.get("Item") or write.request.get("Key", {}))
@@ -123,17 +130,19 @@ def written_items(calls: Sequence[Sequence[CallAttempt]]) -> dict[str, list[Item
 
 
 def _writes(calls: Sequence[Sequence[CallAttempt]]) -> Iterator[_ItemWrite]:
+    """Yield each write that may have been applied. Skip a transaction whose token has already succeeded."""
     tokens = set()
     for call in calls:
         attempts = [each for each in call if each.outcome in ("done", "unknown")]
         for attempt in attempts:
             retried = attempt is not attempts[-1]
-            if (kind := attempt.operation.removesuffix("Item")) in _KINDS:
+            kind = attempt.operation.removesuffix("Item")
+            if kind in _KINDS:
                 yield _ItemWrite(attempt, kind, attempt.request, retried)
-            elif (
-                attempt.operation == "TransactWriteItems"
-                and (token := attempt.request.get("ClientRequestToken")) not in tokens
-            ):
+            elif attempt.operation == "TransactWriteItems":
+                token = attempt.request.get("ClientRequestToken")
+                if token in tokens:
+                    continue
                 if token and attempt.outcome == "done":
                     tokens.add(token)
                 for action in attempt.request["TransactItems"]:
@@ -143,32 +152,43 @@ def _writes(calls: Sequence[Sequence[CallAttempt]]) -> Iterator[_ItemWrite]:
 def _judge(
     result: ItemAudit, name: str, writes: list[_ItemWrite], *, start: bytes, stored: bytes, began: float
 ) -> None:
-    if stored not in (_results([write for write in writes if not write.retried], start) or ()):
+    """Check one item's final value, and add the outcome to `result`.
+
+    The value is right if one attempt of each call explains it. If only further attempts explain it, a write was
+    repeated. If nothing does, a write was lost.
+    """
+    without_repeats = _results([write for write in writes if not write.retried], start)
+    if without_repeats is None or stored not in without_repeats:
         possible = _results(writes, start)
         if possible is None or not _order_is_known(writes):
             result.unchecked += len(writes)
             return
-        (result.repeated if stored in possible else result.lost).append(name)
+        if stored in possible:
+            result.repeated.append(name)
+        else:
+            result.lost.append(name)
         if len(result.proofs) < PROOFS_MAX:
-            result.proofs[name] = [
-                *([f"at the start: {start.decode()[:SHOWN_MAX]}"] if start else []),
-                *_shown(writes, began),
-                f"at the end: {stored.decode()[:SHOWN_MAX] or 'no item'}",
-            ]
+            proof = []
+            if start:
+                proof.append(f"at the start: {start.decode()[:SHOWN_MAX]}")
+            proof.extend(_shown(writes, began))
+            proof.append(f"at the end: {stored.decode()[:SHOWN_MAX] or 'no item'}")
+            result.proofs[name] = proof
     result.checked += 1
 
 
 def _shown(writes: list[_ItemWrite], began: float) -> Iterator[str]:
-    """The last writes, and the first of those that were retried."""
+    """Yield the lines of a proof: a summary, the first retried writes, and the last writes."""
     yield f"{len(writes)} writes, of which {sum(each.retried for each in writes)} were sent again:"
-    for each in [each for each in writes[:-PROOFS_MAX] if each.retried][:PROOFS_MAX] + writes[-PROOFS_MAX:]:
+    earlier_retried = [each for each in writes[:-PROOFS_MAX] if each.retried]
+    for each in earlier_retried[:PROOFS_MAX] + writes[-PROOFS_MAX:]:
         times = f"{each.attempt.began - began:.6f} {each.attempt.ended - began:.6f}"
         outcome = each.attempt.outcome + (", sent again" if each.retried else "")
         yield f"{times} {each.kind} {orjson.dumps(each.request).decode()[:SHOWN_MAX]}: {outcome}"
 
 
 def _order_is_known(writes: list[_ItemWrite]) -> bool:
-    """False if different writes overlapped in time and `_results` has tried only one of their orders."""
+    """Return False if different writes overlapped in time and `_results` has tried only one of their orders."""
     return (
         all(write.kind != "Update" for write in writes)
         or all(write.request == writes[0].request for write in writes)
@@ -177,8 +197,9 @@ def _order_is_known(writes: list[_ItemWrite]) -> bool:
 
 
 def _results(writes: list[_ItemWrite], start: bytes) -> set[bytes] | None:
-    """What the item can be after these writes; None if there are too many possibilities."""
+    """Return the values that the item can have after these writes, or None if there are too many."""
     if all(write.kind != "Update" for write in writes):
+        # Puts and deletes replace the whole item, so only those that may have come last matter.
         last = max((write.attempt.began for write in writes if write.attempt.outcome == "done"), default=None)
         final = [each for each in writes if last is None or each.attempt.failed or each.attempt.ended >= last]
         return {_after(write, _ABSENT) for write in final} | ({start} if last is None else set())
@@ -191,6 +212,7 @@ def _results(writes: list[_ItemWrite], start: bytes) -> set[bytes] | None:
 
 
 def _after(write: _ItemWrite, before: bytes) -> bytes:
+    """Return the item after applying the write. An invalid write leaves it unchanged."""
     try:
         if write.kind != "Update":
             return dump(canonical_item(write.request["Item"])) if write.kind == "Put" else _ABSENT

@@ -1,10 +1,12 @@
-"""Watches a running cluster and collects the checks, around any steps that disturb it.
+"""Watches a running cluster while the caller injects faults, and collects the checks for a report.
 
-with Experiment(endpoint) as experiment, experiment.workload(Expectations()):
-    with experiment.chronicle.fault("pull the plug"):
-        ...
-    experiment.await_recovery()
-exit_code = publish(experiment.report("name", "description"), Path("report.html"))
+A cluster is *whole* if all its processes answer and all its partitions are healthy. Typical use:
+
+    with Experiment(endpoint) as experiment, experiment.workload(Expectations()):
+        with experiment.chronicle.fault("pull the plug"):
+            ...
+        experiment.await_recovery()
+    exit_code = publish(experiment.report("name", "description"), Path("report.html"))
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ from trizone.toolkit.client.target import Endpoint
 
 RECOVERY_TIMEOUT_S = 120.0
 SETTLING_TIMEOUT_S = 5.0
-"""A cluster is not degraded because a new table has no leader yet."""
+"""How long to wait for a healthy cluster at the start, because a new table may have no leader yet."""
 PROGRESS_INTERVAL_S = 5.0
 STATUS_INTERVAL_S = 0.25
 PARTITIONS_PER_S = 500
@@ -39,10 +41,11 @@ PARTITIONS_PER_S = 500
 
 
 class Experiment:
-    """One run on a cluster that allows faults and is whole, or else entering raises CommandError or ClientError.
+    """One run on a cluster. Entering raises CommandError or ClientError unless the cluster is whole and allows faults.
 
-    Steps set faults through `lease` or by their own means, record them in `chronicle`, and may add to `checks`.
-    `cluster` and `router` are clients, and `status` is the one at the start. `variables` override those of AWS.
+    The caller sets faults through `lease` or by its own means, records them in `chronicle`, and may add to `checks`.
+    `cluster` and `router` are clients, and `status` is the cluster's status at the start. `variables` override the AWS
+    environment variables.
     """
 
     def __init__(self, endpoint: Endpoint, variables: Mapping[str, str] = {}) -> None:
@@ -106,19 +109,21 @@ class Experiment:
         ]
 
     def end(self) -> None:
-        """End what `begin` started."""
+        """Stop the threads that `begin` started, and record the run's duration."""
         for thread in self._threads:
             thread.finish()
         self._watch()
         self._seconds = self.chronicle.now()
 
     def await_recovery(self, timeout_s: float = RECOVERY_TIMEOUT_S) -> str:
-        """Wait until the cluster is whole and its replicas have caught up. Return what is still wrong, or nothing."""
-        deadline, first_whole = time.monotonic() + timeout_s, None
+        """Wait until the cluster is whole and its replicas have caught up. Return "", or on timeout what is wrong."""
+        deadline = time.monotonic() + timeout_s
+        first_whole = None
         while True:
             try:
                 status = self.cluster.status()
-                if not (ailment := ailment_of(status)):
+                ailment = ailment_of(status)
+                if not ailment:
                     first_whole = first_whole or status
                     ailment = laggard_in(status, first_whole)
             except ClientError as error:
@@ -134,10 +139,11 @@ class Experiment:
         self.checks.append(ScenarioCheck("recovery", not ailment, "the cluster becomes whole", observed))
 
     def report(self, name: str, description: str) -> RunReport:
-        """The result, once the run has ended."""
+        """Return the report. Call this after the run has ended."""
         return RunReport(name, description, str(self.router.endpoint), self._seconds, self.checks, self.chronicle)
 
     def _watch(self) -> None:
+        """Fetch the cluster's status, and record its changes as events."""
         asked = self.chronicle.now()
         with suppress(ClientError):  # the clients' errors show that no router answers
             for at, kind, text in self._changes.events(self.cluster.status(QUICK_PATH), asked):

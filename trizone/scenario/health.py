@@ -1,4 +1,4 @@
-"""Tells from a cluster's status whether it is whole, and what has changed. Pure."""
+"""Derives a cluster's health, and the events of a scenario's report, from the cluster's status. Pure."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _REPAIRS: dict[str, str] = {
 
 
 def ailment_of(status: Status) -> str:
-    """Why the cluster is not whole, or nothing."""
+    """Return the first reason why the cluster is unhealthy, or "" if it is healthy."""
     if silent := _silent(status):
         return f"{min(silent)} does not answer"
     if not status.has_catalog or not any(each.role == "leader" for each in status.auto_admins):
@@ -32,7 +32,7 @@ def ailment_of(status: Status) -> str:
 
 
 def laggard_in(status: Status, earlier: Status) -> str:
-    """Which replica still lacks what its partition had applied `earlier`, or nothing."""
+    """Describe a replica that still lacks entries that its partition had applied `earlier`, or return ""."""
     applied = {each.partition: max(replica.applied or 0 for replica in each.replicas) for each in earlier.partitions}
     for each in status.partitions:
         for replica in each.replicas:
@@ -46,7 +46,10 @@ def _silent(status: Status) -> set[str]:
 
 
 class StatusChanges:
-    """Turns a series of statuses into events. A process is down once two in a row miss it: a busy one may miss one."""
+    """A tracker that turns successive statuses into events.
+
+    A process counts as down only if it is silent in two statuses in a row, because a busy one may miss one.
+    """
 
     def __init__(self) -> None:
         self._leaders: dict[int, tuple[int, str]] = {}
@@ -56,7 +59,7 @@ class StatusChanges:
         self._is_ailing = False
 
     def events(self, status: Status, at: float) -> list[RunEvent]:
-        """What is new in this status."""
+        """Return the events since the previous status. `at` is the time of this one."""
         events = [*self._processes(status, at), *self._elections(status, at), *self._rebuilds(status, at)]
         if self._down or self._has_failure(status):
             self._is_ailing = True
@@ -66,7 +69,7 @@ class StatusChanges:
         return events
 
     def _has_failure(self, status: Status) -> bool:
-        """Whether a partition needs a repair or has lost its leader, other than because its replicas move."""
+        """Return whether a partition needs a repair or has lost its leader, other than because its replicas move."""
         moving = {each.partition for each in status.partitions if each.state == "rebuilding"}
         failing = {number for each in status.problems if each.state in _REPAIRS for number in each.partitions}
         if not status.silent:
@@ -74,15 +77,18 @@ class StatusChanges:
         return bool(failing - moving)
 
     def _processes(self, status: Status, at: float) -> Iterator[RunEvent]:
+        """Yield an event for each process that went down or came back."""
         silent = _silent(status)
         down = silent & self._silent_since.keys()
         for name in sorted(down - self._down):
             yield RunEvent(self._silent_since[name], "down", f"{name} does not answer.")
         for name in sorted(self._down - down):
             yield RunEvent(at, "note", f"{name} answers again.")
-        self._down, self._silent_since = down, dict.fromkeys(silent, at)
+        self._down = down
+        self._silent_since = dict.fromkeys(silent, at)
 
     def _elections(self, status: Status, at: float) -> Iterator[RunEvent]:
+        """Yield an event for each node that took over the leadership of partitions."""
         gained: Counter[str] = Counter()
         for each in status.partitions:
             epoch, leader = self._leaders.get(each.partition, (-1, each.leader))
@@ -94,6 +100,7 @@ class StatusChanges:
             yield RunEvent(at, "leader", f"{name} becomes the leader of {counted(count, 'partition')}.")
 
     def _rebuilds(self, status: Status, at: float) -> Iterator[RunEvent]:
+        """Yield an event for each repair that has begun."""
         problems = (each for each in status.problems if each.state in _REPAIRS)
         repairs = {f"{each.node} {_REPAIRS[each.state]}." for each in problems}
         if any(each.state == "rebuilding" for each in status.partitions):

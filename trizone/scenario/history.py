@@ -1,6 +1,6 @@
-"""What a client saw: its requests, and the retries that belong together.
+"""Interprets the requests recorded from a scenario's program, and groups retries with their first attempts.
 
-A call is a request, or one member of a batch. It stays open after a retryable failure, and the next equal one is its
+A *call* is a request, or one member of a batch. It stays open after a retryable failure, and the next equal one is its
 retry. This recognizes the retries of every SDK and those of the program's own loops.
 """
 
@@ -48,7 +48,7 @@ class CallAttempt(NamedTuple):
 
     @property
     def statements(self) -> list[str]:
-        """Its PartiQL statements."""
+        """The request's PartiQL statements, if any."""
         return [
             str(each["Statement"])
             for each in self.request.get("TransactStatements", [self.request])
@@ -57,10 +57,12 @@ class CallAttempt(NamedTuple):
 
     @property
     def access(self) -> Literal["read", "write", "other"]:
-        """What it does to items."""
+        """Whether the request reads items, writes items, or does neither."""
         if statements := self.statements:
             return "read" if statements[0].lstrip().upper().startswith("SELECT") else "write"
-        return "write" if self.operation in _WRITES else "read" if self.operation in _READS else "other"
+        if self.operation in _WRITES:
+            return "write"
+        return "read" if self.operation in _READS else "other"
 
     @property
     def changed_tables(self) -> set[str]:
@@ -86,7 +88,7 @@ class SeenRequest:
 
 
 def seen(began: float, ended: float, operation: str, body: bytes, reply: bytes | None) -> SeenRequest:
-    """Interpret one exchange. `reply` is None if the client got none."""
+    """Interpret one HTTP request and its reply. `reply` is None if the client got none."""
     response = _object(reply or b"")
     error = NO_REPLY if reply is None else str(response.get("__type", "")).rpartition("#")[2]
     codes = [each["Code"] for each in response.get("CancellationReasons", ()) if each["Code"] != "None"]
@@ -105,6 +107,7 @@ def seen(began: float, ended: float, operation: str, body: bytes, reply: bytes |
 
 
 def _object(text: bytes) -> dict[str, Any]:
+    """Parse a JSON object. Return an empty one for any other input."""
     try:
         value = orjson.loads(text)
     except orjson.JSONDecodeError:
@@ -115,12 +118,15 @@ def _object(text: bytes) -> dict[str, Any]:
 def _outcome(error: str) -> Outcome:
     if error.startswith(_UNKNOWN):
         return "unknown"
-    return "retryable" if error.startswith(_RETRYABLE) else "refused" if error else "done"
+    if error.startswith(_RETRYABLE):
+        return "retryable"
+    return "refused" if error else "done"
 
 
 def _members(
     operation: str, request: dict[str, Any], response: dict[str, Any], outcome: Outcome
 ) -> Iterator[tuple[str, dict[str, Any], Outcome]]:
+    """Yield the operation, request and outcome of each member of a batch, or of a single request itself."""
     match operation:
         case "BatchWriteItem":
             for table, members in request["RequestItems"].items():
@@ -144,7 +150,7 @@ def _members(
 
 
 def calls_of(requests: Iterable[SeenRequest]) -> list[list[CallAttempt]]:
-    """The attempts of each call. Marks the requests that are retries."""
+    """Group the attempts into calls, and set `retry` on the requests that repeat an earlier attempt."""
     calls: list[list[CallAttempt]] = []
     open_calls: dict[bytes, list[list[CallAttempt]]] = {}
     for request in sorted(requests, key=lambda each: each.began):
@@ -158,7 +164,8 @@ def calls_of(requests: Iterable[SeenRequest]) -> list[list[CallAttempt]]:
                 (each for each in waiting if each[-1].outcome == "unknown" or each[-1].ended <= attempt.began), None
             )
             if call is None:
-                calls.append(call := [])
+                call = []
+                calls.append(call)
             else:
                 waiting.remove(call)
                 request.retry = True

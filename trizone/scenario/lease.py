@@ -1,4 +1,8 @@
-"""A run's lease at the fault controller. It ends the faults of a killed run, and tells other runs that this lives."""
+"""Holds the lease under which a scenario's run sets its faults.
+
+Auto-admin, the control plane, ends a lease's faults when renewals stop, so a killed run leaves none behind. The lease
+also shows other runs that this one is alive.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ RENEWAL_INTERVAL_S = 0.5
 
 
 class FaultLease:
-    """It is renewed while its `with` block runs, and its faults end with the block. Methods raise ClientError."""
+    """A lease that is renewed during its `with` block, and whose faults end with it. Methods raise ClientError."""
 
     def __init__(self, router: RouterClient) -> None:
         self.name = secrets.token_hex(6)
@@ -45,7 +49,7 @@ class FaultLease:
             self.clear()
 
     def renew(self) -> list[FaultStatus]:
-        """Return its faults. Those are missing that ended because the lease or auto-admin did."""
+        """Renew the lease, and return its faults, except those lost when it expired or auto-admin restarted."""
         return self._router.ask(list[FaultStatus], "PUT", self._path, timeout_s=LEASE_S / 2)
 
     def add(self, fault: Fault) -> FaultStatus:
@@ -54,11 +58,11 @@ class FaultLease:
         return self._router.ask(list[FaultStatus], "PUT", f"{self._path}/faults", body, COMMAND_TIMEOUT_S)[0]
 
     def clear(self) -> list[FaultStatus]:
-        """End its faults and no others, and return them as `renew` does."""
+        """End this lease's faults and no others, and return them as `renew` does."""
         return self._router.ask(list[FaultStatus], "DELETE", f"{self._path}/faults", timeout_s=COMMAND_TIMEOUT_S)
 
     def living(self) -> list[str]:
-        """The names of all leases of the cluster."""
+        """Return the names of all current leases in the cluster."""
         return self._router.ask(list[str], "GET", LEASES_PATH)
 
     def _try_to_renew(self) -> None:

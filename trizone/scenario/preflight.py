@@ -1,4 +1,8 @@
-"""Refuses a scenario that a running cluster cannot go through, before any of its faults is set."""
+"""Refuses a scenario that a running cluster cannot go through, before any of its faults is set.
+
+A *strike* is a fault that can take replicas out of service. Strikes in two zones at once could cost a partition its
+majority, so they must not overlap.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +39,10 @@ def check_deployment(scenario: Scenario, experiment: Experiment) -> None:
 def check_faults(
     scenario: Scenario, experiment: Experiment, tables: Sequence[str], *, more_may_come: bool = False
 ) -> None:
-    """Check each fault as it will be set, now that the workload has these tables. Raises CommandError."""
+    """Check each fault as it will be set, now that the workload has these tables. Raises CommandError.
+
+    With `more_may_come`, a fault that fits none of them is accepted, because the program may use more tables later.
+    """
     status = experiment.cluster.status()
     for _, fault in scenario.timeline:
         copies = for_tables(fault, tables, status) if is_for_workload(fault, is_shared=True) else [fault]
@@ -45,6 +52,7 @@ def check_faults(
 
 
 def _ask(experiment: Experiment, fault: Fault, copies: list[Fault]) -> None:
+    """Have the cluster validate `copies`, the forms of `fault` for each table or node, without setting them."""
     try:
         for each in copies:
             experiment.router.ask(list, "PUT", CHECK_PATH, msgspec.json.encode(each))
@@ -53,6 +61,7 @@ def _ask(experiment: Experiment, fault: Fault, copies: list[Fault]) -> None:
 
 
 def _check_strikes_end(scenario: Scenario, status: Status) -> None:
+    """Raise CommandError if a strike that never ends is followed by one that may hit another zone."""
     endless: list[Fault] = []
     for fault in (each.fault for each in scenario.timeline if each.fault.kind in STRIKES):
         for earlier in endless:

@@ -1,4 +1,7 @@
-"""Runs the user's program through a timeline, behind the recording proxy, and judges what it saw."""
+"""Runs the user's program during a scenario's faults, behind a recording proxy, and checks what it saw.
+
+`is_shared` means that the cluster was already running, rather than created for this run.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +37,7 @@ GRACE_S = 5.0
 """After the timeline, the time for open calls to finish, and then for the program to exit."""
 RECORDED_BYTES_MAX = 128 << 20
 _KEPT = ("AWS_MAX_ATTEMPTS", "AWS_RETRY_MODE")
+"""The user's AWS variables that the program always inherits."""
 
 
 def run_program(
@@ -46,7 +50,9 @@ def run_program(
     dynamodb_only: bool,
 ) -> None:
     """Run `command`, which reaches the cluster at `port`, and add the checks. Raises CommandError and ClientError."""
-    router, chronicle, gate = experiment.router, experiment.chronicle, _RequestGate()
+    router = experiment.router
+    chronicle = experiment.chronicle
+    gate = _RequestGate()
     timeline = FaultTimeline(scenario, experiment, lambda: sorted(gate.tables), is_shared=is_shared)
     variables = _credentials_for(router) if is_shared else {}
     audits = scenario.expect.nothing_lost or scenario.expect.nothing_applied_twice
@@ -58,6 +64,7 @@ def run_program(
         stack.callback(gate.opened.set)
 
         def goes_on() -> bool:
+            """Release the program's first request, and return whether the program still runs."""
             gate.opened.set()
             if proxy.recorded_bytes > RECORDED_BYTES_MAX:
                 raise CommandError(f"The program sent over {RECORDED_BYTES_MAX >> 20} MiB; shorten the scenario.")
@@ -72,7 +79,8 @@ def run_program(
             experiment.begin(lambda: f"Requests: {len(proxy.requests)}.")
             timeline.follow(goes_on)
             _await_open_calls(program, proxy, timeline.ended)
-            exit_code, stopped = program.poll(), time.monotonic()
+            exit_code = program.poll()
+            stopped = time.monotonic()
         if is_shared:
             experiment.check_recovery()
         experiment.end()
@@ -88,7 +96,10 @@ def run_program(
 
 
 def _credentials_for(router: RouterClient) -> dict[str, str]:
-    """The user's key, but only if the cluster checks signatures: it is then the cluster's, and none of AWS."""
+    """Return the credential variables for the program.
+
+    It gets the user's secret only if the cluster checks signatures, because the key is then the cluster's, not AWS's.
+    """
     with closing(RouterClient(router.endpoint, {"AWS_ACCESS_KEY_ID": ""})) as unsigned:
         try:
             unsigned.call("ListTables", Limit=1)
@@ -109,7 +120,10 @@ def _count_traffic(chronicle: Chronicle, requests: list[SeenRequest], calls: lis
 
 
 class _RequestGate:
-    """Holds the program's first request for items until the faults at 0 are set, and notes the tables it changes."""
+    """A gate that holds the program's first request for items until the faults at time 0 are set.
+
+    `tables` collects the tables that the program creates or writes.
+    """
 
     def __init__(self) -> None:
         self.tables: set[str] = set()
@@ -117,6 +131,7 @@ class _RequestGate:
         self._requested = threading.Event()
 
     def before_request(self, operation: str, body: bytes) -> None:
+        """Note the tables that the request changes. If it reads or writes items, wait until the gate is open."""
         with suppress(ApiError, LookupError, TypeError, AttributeError):  # the cluster will refuse a malformed one
             for attempt in seen(0, 0, operation, body, None).attempts:
                 self.tables |= attempt.changed_tables
@@ -125,9 +140,11 @@ class _RequestGate:
             self.opened.wait()
 
     def await_first_request(self, program: subprocess.Popen[bytes], endpoint: str) -> None:
+        """Wait for the first request for items. Raises CommandError if the program ends or takes too long."""
         deadline = time.monotonic() + FIRST_REQUEST_S
         while not self._requested.wait(POLL_S):
-            if (code := program.poll()) is not None or time.monotonic() > deadline:
+            code = program.poll()
+            if code is not None or time.monotonic() > deadline:
                 what = f"ran for {FIRST_REQUEST_S:g} s" if code is None else how_it_ended(code)
                 raise CommandError(
                     f"The program {what} and read or wrote no item at {endpoint}. It must create its tables, and take "
@@ -137,6 +154,7 @@ class _RequestGate:
 
 
 def _await_open_calls(program: subprocess.Popen[bytes], proxy: RecordingProxy, began_before: float) -> None:
+    """Give the program up to `GRACE_S` to retry the failed calls that it began before `began_before`."""
     deadline = time.monotonic() + GRACE_S
     while program.poll() is None and time.monotonic() < deadline:
         if not any(call[-1].failed and call[0].began <= began_before for call in calls_of(proxy.history())):
@@ -154,7 +172,11 @@ def running_program(
     *,
     dynamodb_only: bool = False,
 ) -> Iterator[subprocess.Popen[bytes]]:
-    """The program, without the user's AWS variables: if it ignores the endpoint, they cannot give it access to AWS."""
+    """Run the program during the block, and end its process group afterwards.
+
+    Unless `dynamodb_only`, the user's AWS variables are removed, so that they cannot give a program that ignores the
+    endpoint access to AWS.
+    """
     inherited = dict(os.environ)
     if not dynamodb_only:
         inherited = {name: value for name, value in inherited.items() if not name.startswith("AWS_") or name in _KEPT}

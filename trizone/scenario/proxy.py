@@ -1,4 +1,4 @@
-"""Stands between the program and the cluster, and records each request as the program saw it."""
+"""Forwards the requests of a scenario's program to the cluster, and records each outcome as the program saw it."""
 
 from __future__ import annotations
 
@@ -22,9 +22,10 @@ from trizone.toolkit.local.ports import HOST
 
 
 class RecordingProxy(ThreadingHTTPServer):
-    """Times are those of `time.monotonic`. `before` gets each request's operation and body, and may hold it up.
+    """An HTTP proxy for `endpoint` that records DynamoDB requests, with times of `time.monotonic`.
 
-    Requests keep their Host header, and so their signatures. The proxy signs nothing itself.
+    `before` gets each request's operation and body, and may block to delay it. Requests keep their Host header, and so
+    their signatures. The proxy signs nothing itself.
     """
 
     request_queue_size = 512
@@ -40,24 +41,29 @@ class RecordingProxy(ThreadingHTTPServer):
         self.recorded_bytes = 0
 
     def history(self) -> list[SeenRequest]:
-        """The requests so far. Those in flight count as having no reply."""
-        waiting, finished, now = list(self.in_flight.values()), list(self.requests), time.monotonic()
+        """Return the requests so far. Those in flight count as having no reply."""
+        waiting = list(self.in_flight.values())
+        finished = list(self.requests)
+        now = time.monotonic()
         known = {each.began for each in finished}
         return finished + [seen(began, now, name, body, None) for began, name, body in waiting if began not in known]
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """A program may close its connections at any time."""
+        """Report errors other than OSError, which is normal because a program may disconnect at any time."""
         if not isinstance(sys.exception(), OSError):
             super().handle_error(request, client_address)
 
 
 class _Forwarder(BaseHTTPRequestHandler):
+    """The handler of one client connection, with its own connection to the cluster."""
+
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
     server: RecordingProxy
 
     def handle(self) -> None:
-        (_, host, port), trusted = self.server.upstream, self.server.trusted
+        _, host, port = self.server.upstream
+        trusted = self.server.trusted
         self._upstream = (
             http.client.HTTPSConnection(host, port, context=trusted)
             if trusted
@@ -85,7 +91,8 @@ class _Forwarder(BaseHTTPRequestHandler):
             return
         if coding := self.headers.get("content-encoding"):
             body = decompress(sent, coding.encode(), BODY_MAX) or b""
-        proxy, operation = self.server, self.headers.get("x-amz-target", "").rpartition(".")[2]
+        proxy = self.server
+        operation = self.headers.get("x-amz-target", "").rpartition(".")[2]
         proxy.before(operation, body)
         began = time.monotonic()
         proxy.in_flight[self] = (began, operation, body)
@@ -103,13 +110,14 @@ class _Forwarder(BaseHTTPRequestHandler):
         self._for_triggers(self.do_GET)
 
     def _for_triggers(self, forward: Callable[[], None]) -> None:
-        """Other such requests could clear the scenario's faults."""
+        """Forward a PUT or DELETE only if it is for stream triggers. Others could clear the scenario's faults."""
         if self.path.startswith((HOST_PATH, MAPPINGS_PATH)):
             forward()
         else:
             self.send_error(501)
 
     def _forward(self, body: bytes) -> tuple[http.client.HTTPResponse, bytes] | None:
+        """Send the request to the cluster. Return the response and its body, or None if the connection failed."""
         headers = {
             name: value for name, value in self.headers.items() if name.lower() not in ("accept-encoding", "expect")
         }
@@ -121,6 +129,7 @@ class _Forwarder(BaseHTTPRequestHandler):
             return None
 
     def _client_waits(self) -> bool:
+        """Return whether the client is still connected, and so will see the reply."""
         try:
             return bool(self.connection.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT))
         except OSError as error:

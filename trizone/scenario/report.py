@@ -1,4 +1,4 @@
-"""A run's report: for the terminal, as JSON, and as one HTML file without scripts or outside resources."""
+"""Renders a scenario's report: for the terminal, as JSON, and as one HTML file without scripts or outside resources."""
 
 from __future__ import annotations
 
@@ -49,7 +49,9 @@ class RunReport(NamedTuple):
     def result(self) -> str:
         """The worst result of a check."""
         results = {each.result for each in self.checks}
-        return "failed" if "failed" in results else "passed" if results == {"passed"} else "undecided"
+        if "failed" in results:
+            return "failed"
+        return "passed" if results == {"passed"} else "undecided"
 
 
 def publish(report: RunReport, html_path: Path, json_path: Path | None = None) -> int:
@@ -63,8 +65,9 @@ def publish(report: RunReport, html_path: Path, json_path: Path | None = None) -
 
 
 def json_report(report: RunReport) -> dict[str, Any]:
-    """The report for programs. Times are seconds after the start."""
-    chronicle, traffic = report.chronicle, report.chronicle.traffic
+    """Return the report as JSON data. Times are seconds after the start."""
+    chronicle = report.chronicle
+    traffic = chronicle.traffic
     return {
         "name": report.name,
         "description": report.description,
@@ -84,8 +87,10 @@ def json_report(report: RunReport) -> dict[str, Any]:
 
 
 def html_report(report: RunReport) -> str:
-    """The whole page."""
-    name, result, chronicle = escape(report.name), report.result, report.chronicle
+    """Return the report as a complete HTML page."""
+    name = escape(report.name)
+    result = report.result
+    chronicle = report.chronicle
     errors = [(f"{count:,}", error) for error, count in chronicle.traffic.errors.most_common()]
     history = [(f"{at:.2f} s", kind, printable(text)) for at, kind, text in sorted(_history(chronicle))]
     return f"""<!doctype html>
@@ -127,13 +132,19 @@ def _figures(interval: TrafficInterval) -> dict[str, float | None]:
 
 
 def _tiles(chronicle: Chronicle) -> Iterator[tuple[str, str]]:
+    """Yield the title and formatted value of each headline figure."""
     for name, value in _figures(sum(chronicle.traffic.intervals, TrafficInterval())).items():
-        if value is not None:
-            title = name.replace("_ms", " latency")
-            yield title, f"{value:,}" if title == name else f"{value:,.{1 if value < 100 else 0}f} ms"
+        if value is None:
+            continue
+        if name.endswith("_ms"):
+            decimals = 1 if value < 100 else 0
+            yield name.replace("_ms", " latency"), f"{value:,.{decimals}f} ms"
+        else:
+            yield name, f"{value:,}"
 
 
 def _history(chronicle: Chronicle) -> Iterator[tuple[float, str, str]]:
+    """Yield the time, kind and text of each event and fault, unsorted."""
     yield from chronicle.events
     for each in chronicle.faults:
         hits = "" if each.hits is None else f"requests affected: {each.hits:,}"
@@ -142,6 +153,7 @@ def _history(chronicle: Chronicle) -> Iterator[tuple[float, str, str]]:
 
 
 def _proofs(check: ScenarioCheck) -> str:
+    """Return the HTML for a failed check's evidence, with all but the first violation collapsed."""
     first, *others = (f"<pre>{escape(proof)}</pre>" for proof in check.proofs)
     more = f"<details><summary>{len(others)} more</summary>{''.join(others)}</details>" if others else ""
     legend = "<p>Each operation begins with the seconds at which it was sent and answered.</p>"

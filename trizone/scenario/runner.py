@@ -20,14 +20,19 @@ from trizone.toolkit.client.target import Endpoint, parse_endpoint
 def run_scenario(
     scenario: Scenario, command: Sequence[str], port: int, endpoint: Endpoint | None, *, dynamodb_only: bool = False
 ) -> RunReport:
-    """Without an `endpoint` it makes a cluster. `command` may be empty. Raises CommandError."""
+    """Run the scenario, and return its report. Raises CommandError.
+
+    It uses the cluster at `endpoint`, or else a temporary one. The client is the program `command`, which reaches the
+    cluster through a proxy on `port`. If `command` is empty, the client is the built-in workload.
+    """
     is_shared = endpoint is not None
     if is_shared and scenario.settings:
         raise CommandError(f"{scenario.name} has settings, which cannot be given to a running cluster; remove them.")
     try:
         with Experiment(endpoint) if endpoint else _on_temporary_cluster(scenario) as experiment:
             if is_shared:
-                scenario = with_names_of(scenario, experiment.status) if scenario.is_shipped else scenario
+                if scenario.is_shipped:
+                    scenario = with_names_of(scenario, experiment.status)
                 check_deployment(scenario, experiment)
             if command:
                 from trizone.scenario.program import run_program  # late, because it loads the router's APIs

@@ -1,4 +1,7 @@
-"""Reads a program's tables before and after its timeline. In between, a read would use up the program's faults."""
+"""Reads a program's tables before and after a scenario's faults, so that `durability` can check its writes.
+
+Nothing is read in between, because such reads would use up faults that are meant for the program.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from trizone.scenario.history import CallAttempt
 from trizone.toolkit.client.dynamo_client import DynamoClient
 
 START_BYTES_MAX = 1 << 20
-"""The scan holds up the program's first request, and uses the table's read capacity."""
+"""The limit of a table's initial scan, which delays the program's first request and uses read capacity."""
 START_PAGE_ITEMS = 1_000
 BATCH_KEYS_MAX = 100
 
@@ -41,7 +44,11 @@ def _start_of(reader: DynamoClient, name: str) -> TableStart:
 def read_results(
     router: DynamoClient, calls: list[list[CallAttempt]], starts: Mapping[str, TableStart], *, is_shared: bool
 ) -> Iterator[tuple[str, TableContent]]:
-    """The items that the program wrote, in the tables without a time to live. It reads no others."""
+    """Yield each written table's name, with the final values of only those items that the program wrote.
+
+    Tables with a time to live are skipped. `is_shared` means that the cluster existed before the run, so that its
+    tables may not have been empty at the start.
+    """
     creations = (call[-1] for call in calls if call[-1].operation == "CreateTable" and call[-1].outcome == "done")
     created = {name for each in creations for name in each.changed_tables}
     for name, written in written_items(calls).items():
@@ -69,6 +76,7 @@ def _keys_of(table: TableContent, written: list[Item]) -> list[Item]:
 
 
 def _read(router: DynamoClient, table: str, keys: list[Item]) -> Iterator[Item]:
+    """Yield the items with these keys, read in strongly consistent batches."""
     for start in range(0, len(keys), BATCH_KEYS_MAX):
         left = {table: {"Keys": keys[start : start + BATCH_KEYS_MAX], "ConsistentRead": True}}
         while left:

@@ -1,4 +1,4 @@
-"""Which tables and zones a scenario's faults apply to. Pure."""
+"""Decides which tables, nodes and zones a scenario's faults apply to. Pure."""
 
 from __future__ import annotations
 
@@ -12,23 +12,26 @@ from trizone.scenario.definition import WORKLOAD, Scenario
 from trizone.toolkit.client.status_model import Status
 
 STRIKES = frozenset({*LEADER_KINDS, "restart", "cut-link", "cut-zone", "disk-full"})
-"""The kinds that can take replicas out of service."""
+"""The kinds of fault that can take replicas out of service. Such a fault is called a *strike*."""
 _SHIPPED_ZONES = ("us-east-1a", "us-east-1b", "us-east-1c")
 _SHIPPED_ROUTER = "router"
 
 
 def is_for_all_tables(fault: Fault) -> bool:
-    """Whether the fault could be limited to a table, and is not."""
+    """Return whether the fault could be limited to a table, and is not."""
     return fault.table is None and "table" in KINDS[fault.kind].options and fault.kind not in LEADER_KINDS
 
 
 def is_for_workload(fault: Fault, *, is_shared: bool) -> bool:
-    """Whether the fault applies to the workload's tables. On a shared cluster, none applies to all tables."""
+    """Return whether the fault is to be limited to the workload's tables.
+
+    On a shared cluster, which the run did not create, that includes every fault that would affect all tables.
+    """
     return fault.table == WORKLOAD or (is_shared and is_for_all_tables(fault))
 
 
 def for_tables(fault: Fault, tables: Sequence[str], status: Status) -> list[Fault]:
-    """A copy of the fault for each of the tables that it fits, but only one if it stops a leader."""
+    """Return a copy of the fault for each of the tables that it fits, but only one if it targets a leader."""
     if fault.index or fault.kind == "stale-index":
         indexes = (each.table.partition("/") for each in status.partitions)
         fitting = {table for table, _, index in indexes if index and fault.index in (None, index)}
@@ -64,8 +67,9 @@ def _first_router(status: Status) -> str:
 
 
 def in_one_zone(first: Fault, second: Fault, status: Status) -> bool:
-    """Whether two strikes certainly hit the same zone and no other. A table's leader may be anywhere."""
-    one, other = _zones_of(first, status), _zones_of(second, status)
+    """Return whether two strikes certainly hit the same zone and no other. A table's leader may be anywhere."""
+    one = _zones_of(first, status)
+    other = _zones_of(second, status)
     return len(one) == 1 and one == other
 
 

@@ -8,10 +8,11 @@ from collections.abc import Callable
 
 
 class RepeatingThread:
-    """Calls `work` at most once in each `interval_s`. An interrupted command does not wait for it."""
+    """A thread that calls `work` at most once per `interval_s`. As a daemon, it never delays the process's exit."""
 
     def __init__(self, work: Callable[[], object], interval_s: float) -> None:
-        self._work, self._interval_s = work, interval_s
+        self._work = work
+        self._interval_s = interval_s
         self._stopping = threading.Event()
         self._error: Exception | None = None
         self._thread = threading.Thread(target=self._run, daemon=True)

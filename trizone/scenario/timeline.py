@@ -1,4 +1,8 @@
-"""Sets a scenario's faults at their times, under the run's lease."""
+"""Sets a scenario's faults at their times, and records when each ends.
+
+A *strike* is a fault that can take replicas out of service. A *shared* cluster is one that the run did not create. On
+such a cluster, the timeline pauses before it strikes another zone, until the cluster has recovered.
+"""
 
 from __future__ import annotations
 
@@ -22,24 +26,23 @@ POLL_S = 0.05
 
 
 class _SetFault(NamedTuple):
+    """A fault that is active in the cluster, with its entry in the report."""
+
     fault: Fault
     span: FaultSpan
     ids: list[int]
-    """Of its copies, one for each table."""
+    """The ids that the cluster gave to the fault's copies, one for each table."""
 
 
 class FaultTimeline:
-    """`tables` gives the workload's tables. `is_shared` means that the cluster is not the run's own.
-
-    On a shared cluster, the timeline stands still before it strikes another zone, until the cluster has recovered.
-    """
+    """The player of one scenario's faults. `tables` returns the workload's current tables."""
 
     def __init__(
         self, scenario: Scenario, experiment: Experiment, tables: Callable[[], Sequence[str]], *, is_shared: bool
     ) -> None:
         self.spans: list[FaultSpan] = []
         self.ended = 0.0
-        """A time of `time.monotonic`."""
+        """When the timeline ended, by `time.monotonic`."""
         self._scenario = scenario
         self._experiment = experiment
         self._chronicle = experiment.chronicle
@@ -49,9 +52,13 @@ class FaultTimeline:
         self._active: list[_SetFault] = []
         self._last_strike: Fault | None = None
         self._origin = 0.0
+        """The monotonic time of the timeline's second 0. Each wait for recovery moves it forward."""
 
     def follow(self, goes_on: Callable[[], bool] = lambda: True) -> None:
-        """Run to the end or while `goes_on`, which is first asked once the faults at 0 are set. Raises CommandError."""
+        """Play the timeline until it ends or `goes_on` returns False, then clear its faults. Raises CommandError.
+
+        `goes_on` is first called once the faults at time 0 are set.
+        """
         self._origin = time.monotonic()
         while self._set_due(goes_on) and goes_on() and (self._pending or self._elapsed() < self._scenario.seconds):
             self._poll()
@@ -67,7 +74,7 @@ class FaultTimeline:
         return time.monotonic() - self._origin
 
     def _set_due(self, goes_on: Callable[[], bool]) -> bool:
-        """Set the faults whose time has come. False if the timeline must end."""
+        """Set the faults whose time has come. Return False if the timeline must end early."""
         while self._pending and self._pending[0].at <= self._elapsed():
             at, fault = self._pending.popleft()
             if self._is_shared and fault.kind in STRIKES:
@@ -80,6 +87,7 @@ class FaultTimeline:
         return True
 
     def _await_recovery(self, goes_on: Callable[[], bool]) -> bool:
+        """Wait until the active strikes have ended and the cluster is healthy. Return whether that happened."""
         if not self._is_striking() and not self._experiment.await_recovery(0.5):
             return True
         self._chronicle.mark("note", "The timeline waits for the cluster to recover.")
@@ -96,6 +104,7 @@ class FaultTimeline:
         return any(each.fault.kind in STRIKES for each in self._active)
 
     def _set(self, fault: Fault) -> None:
+        """Set a fault in the cluster, or record in its span why that failed."""
         span = self._chronicle.begin_fault(str(fault))
         self.spans.append(span)
         try:
@@ -112,6 +121,7 @@ class FaultTimeline:
         self._active.append(_SetFault(fault, span, [each.id for each in added]))
 
     def _copies(self, fault: Fault) -> list[Fault]:
+        """Return the fault itself or, if it targets the workload, a copy for each table that it fits."""
         if not is_for_workload(fault, is_shared=self._is_shared):
             return [fault]
         return for_tables(fault, self._tables(), self._experiment.cluster.status(QUICK_PATH))
@@ -121,6 +131,7 @@ class FaultTimeline:
         self._observe()
 
     def _observe(self) -> None:
+        """Update the active faults' hit counts from the cluster, and record those that have ended."""
         if not self._active:
             return
         try:

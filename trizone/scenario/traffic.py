@@ -1,4 +1,7 @@
-"""Counts requests, errors and latencies over time, in memory that does not grow with the run."""
+"""Counts a scenario's requests, errors and latencies over time, in memory that does not grow with the run.
+
+A *request* is one attempt. A *call* is a first attempt together with its retries.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +24,7 @@ class TrafficInterval:
     retries: int = 0
     longest_s: float = 0.0
     latencies: Counter[int] = field(default_factory=Counter)
+    """A histogram: the number of calls by the exponent of their rounded latency."""
 
     def __add__(self, other: TrafficInterval) -> TrafficInterval:
         return TrafficInterval(
@@ -32,7 +36,7 @@ class TrafficInterval:
         )
 
     def latency_ms(self, part: float) -> float | None:
-        """The latency that this part (0 to 1) of the calls did not exceed, or None without calls."""
+        """Return the latency at the quantile `part` (0 to 1), or None without calls."""
         left = part * self.latencies.total()
         for power, calls in sorted(self.latencies.items()):
             left -= calls
@@ -71,11 +75,12 @@ class TrafficSeries:
             interval.latencies[math.ceil(math.log(max(seconds, 1e-6), _CLASS_RATIO))] += 1
 
     def totals(self) -> str:
-        """The counts so far, as a sentence."""
+        """Return the counts so far, as a sentence."""
         with self._lock:
             return f"Requests: {self.requests}, errors: {self.errors.total()}, retries: {self.retries}."
 
     def _interval(self, at: float) -> TrafficInterval:
+        """Return the interval for the time `at`, first merging neighbours in pairs if there would be too many."""
         while at >= INTERVALS_MAX * self.step_s:
             pairs = (self.intervals[start : start + 2] for start in range(0, len(self.intervals), 2))
             self.intervals = [sum(pair, TrafficInterval()) for pair in pairs]

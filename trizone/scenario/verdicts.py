@@ -1,4 +1,7 @@
-"""The record of a program's run, and whether it met the scenario's expectations."""
+"""Checks the record of a program's run against the scenario's expectations.
+
+A *call* is the list of attempts at one request. It is *abandoned* if its last attempt still needed a retry.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +19,10 @@ from trizone.toolkit.terminal.text import counted
 
 @dataclass
 class ScenarioRun:
-    """Times are monotonic seconds. The timeline runs from `began` to `ended`; the program may have run longer to finish
-    its retries. `exit_code` is None if it had to be stopped.
+    """The record of a program's run, with times in monotonic seconds.
+
+    The timeline of faults runs from `began` to `ended`; the program may have run longer to finish its retries.
+    `exit_code` is None if it had to be stopped.
     """
 
     scenario: Scenario
@@ -31,7 +36,10 @@ class ScenarioRun:
 
 
 def checks_of(run: ScenarioRun) -> Iterator[ScenarioCheck]:
-    """A run that tests nothing fails: the program must meet every fault, and make the requests that are checked."""
+    """Yield the checks of the program's exit code, of the faults, and of each expectation.
+
+    A run that tests nothing fails: the program must meet every fault, and make the requests that are checked.
+    """
     expect = run.scenario.expect
     ending = "ran until the end" if run.exit_code is None else how_it_ended(run.exit_code)
     yield ScenarioCheck("program", not run.exit_code, "the program does not fail", f"it {ending}")
@@ -56,7 +64,7 @@ def checks_of(run: ScenarioRun) -> Iterator[ScenarioCheck]:
 
 
 def faults_met(client: str, scenario: Scenario, spans: list[FaultSpan]) -> ScenarioCheck:
-    """Whether each fault of the timeline was set, lasted as long as it should, and found a request if it needs one."""
+    """Check that each fault was set, lasted as long as it should, and affected a request if it acts on requests."""
     missed = [f"{each.label}: {each.problem}" for each in spans if each.problem]
     missed += [f"no request matched {each.label}" for each in spans if each.hits == 0]
     missed += [f"it ended before {each.fault}" for each in scenario.timeline[len(spans) :]]
@@ -65,6 +73,10 @@ def faults_met(client: str, scenario: Scenario, spans: list[FaultSpan]) -> Scena
 
 
 def _item_check(name: str, expected: str, wrong: list[str], items: ItemAudit) -> ScenarioCheck:
+    """Return a check that fails if an item is `wrong`.
+
+    Otherwise it is undecided if an item's initial value is unknown, and passes only if some item was checked.
+    """
     observed = f"{counted(items.checked, 'item')} checked"
     if wrong:
         observed += f", {len(wrong)} wrong, first {wrong[0]}"
@@ -73,6 +85,6 @@ def _item_check(name: str, expected: str, wrong: list[str], items: ItemAudit) ->
     if items.unknown_start:
         observed += f"; {counted(items.unknown_start, 'updated item')} may be older than the run"
         observed += ", so let the program put each first, or create a new table"
-    passed = items.checked > 0 and not wrong
+    passed = None if items.unknown_start and not wrong else items.checked > 0 and not wrong
     proofs = tuple("\n".join([each, *items.proofs[each]]) for each in wrong if each in items.proofs)
-    return ScenarioCheck(name, None if items.unknown_start and not wrong else passed, expected, observed, proofs)
+    return ScenarioCheck(name, passed, expected, observed, proofs)

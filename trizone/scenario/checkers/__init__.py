@@ -1,4 +1,4 @@
-"""Judges what clients asked and heard. The built-in workload, the simulation and the chaos tests share these checkers.
+"""Checks recorded requests and replies for consistency, for the built-in workload, the simulation and the chaos tests.
 
-They do no I/O. A write without a clear answer may take effect at any later time, or never. Start at `history`.
+The checkers do no I/O. A write without a clear answer may take effect at any later time, or never. Start at `history`.
 """

@@ -1,4 +1,8 @@
-"""The books of the bank are right: every transfer happened wholly, once or not at all, and clients heard the truth."""
+"""Checks that transactions are atomic, for a workload that transfers money between accounts.
+
+Each transfer also writes a *receipt* in the same transaction. At the end, the receipts must explain the balances, and
+agree with the replies that the clients got.
+"""
 
 from __future__ import annotations
 
@@ -9,40 +13,44 @@ from typing import Any
 from trizone.dynamo.values import Item
 
 OPENING = 100
+"""The initial balance of every account."""
 
 
 @dataclass(slots=True)
 class BankTransfer:
-    """What a client asked for. `done`: whether it happened, as the client heard; None: it heard nothing clear."""
+    """A requested transfer. `done` is whether the reply said that it happened, or None without a clear reply."""
 
     number: str
+    """The name of the transfer's receipt."""
     source: int
     target: int
     amount: int
     inner: bool
-    """Whether the receipt is on the accounts."""
+    """Whether the receipt is an attribute of both accounts, rather than an item of its own."""
     done: bool | None = None
 
 
 @dataclass
 class Bank:
-    """What all clients did and saw. Of `accounts` there are at most 100, so that one transaction reads all."""
+    """The record of all clients' operations. `accounts` is at most 100, so that one transaction can read them all."""
 
     accounts: int = 8
     transfers: list[BankTransfer] = field(default_factory=list)
     touches: list[bool | None] = field(default_factory=list)
-    """Single writes to accounts: done or refused; None: unknown."""
+    """The outcome of each plain write that increments an account's `touched`: done, refused, or None for unknown."""
     looks: int = 0
+    """The number of times that a client read all accounts."""
     wrong: list[str] = field(default_factory=list)
+    """The violations that clients noticed during the run."""
 
 
 def balance_of(item: dict[str, Any]) -> int:
-    """What is on an account; an account that nobody has used yet is as it was opened."""
+    """Return an account's balance. Its attribute `n`, if present, is the difference from the opening balance."""
     return OPENING + int(item.get("n", {"N": "0"})["N"])
 
 
 def wrong_books(found: Iterable[Item], bank: Bank) -> Iterator[str]:
-    """What does not add up. `found`: all items of the bank's tables, once nothing is under way any more."""
+    """Yield a message for each inconsistency. `found` is all items of the tables, read after all transfers ended."""
     items = {item["id"].get("S", ""): item for item in found}
     accounts = [items.get(f"account-{number}", {}) for number in range(bank.accounts)]
     balances = [balance_of(account) for account in accounts]
@@ -61,6 +69,7 @@ def wrong_books(found: Iterable[Item], bank: Bank) -> Iterator[str]:
     if booked != balances:
         yield f"the receipts add up to {booked}, the accounts hold {balances}"
     touched = sum(int(account.get("touched", {"N": "0"})["N"]) for account in accounts)
-    least, most = bank.touches.count(True), len(bank.touches) - bank.touches.count(False)
+    least = bank.touches.count(True)
+    most = len(bank.touches) - bank.touches.count(False)
     if not least <= touched <= most:
         yield f"accounts were touched {touched} times, clients did so {least} to {most} times"

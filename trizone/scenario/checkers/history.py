@@ -1,4 +1,4 @@
-"""What clients asked and heard, and when: all that the checkers go by."""
+"""Records clients' operations on items, with their times and results, as the input of the consistency checkers."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ Kind: TypeAlias = Literal["get", "put", "replace", "add", "delete"]
 """`replace` is a put under the condition that the item is the one named by `expected`."""
 
 Value: TypeAlias = str | int | None
-"""What is told apart of an item: its unique token, or a counter's number. None: there is no item."""
+"""An item's value for the checkers: a unique token, a counter's number, or None if the item does not exist."""
 
 
 class Unknown:
-    """Nobody knows what became of the operation, or (a put without ReturnValues) what it found."""
+    """The type of `UNKNOWN`, which marks a value that no reply revealed, as for a put without ReturnValues."""
 
     def __repr__(self) -> str:
         return "?"
@@ -27,11 +27,11 @@ UNKNOWN: Final = Unknown()
 
 @dataclass(slots=True, eq=False)
 class ItemOperation:
-    """One operation on one item.
+    """One operation on one item, sent at the time `invoked` and answered at `returned`.
 
-    `found`: the value that it met, if the answer told: of a get what it read, of a put or a failed replace the old
-    item; of an add the sum before. `done`: whether it changed the item as asked; None: unknown. `returned` is then
-    FOREVER: it may happen at any later time, or never.
+    `found` is the item's value just before the operation, if the reply revealed it. `done` is True if the operation
+    succeeded, False if it was refused, and None if its outcome is unknown. In that case `returned` is FOREVER: it may
+    take effect at any later time, or never.
     """
 
     client: str
@@ -47,8 +47,12 @@ class ItemOperation:
 
     def __str__(self) -> str:
         until = "..." if self.returned == FOREVER else f"{self.returned:.6f}"
-        asked = f"{self.expected} -> {self.value}" if self.kind == "replace" else f"{self.value}"
-        asked = "" if self.kind in ("get", "delete") else f" {asked}"
+        if self.kind in ("get", "delete"):
+            asked = ""
+        elif self.kind == "replace":
+            asked = f" {self.expected} -> {self.value}"
+        else:
+            asked = f" {self.value}"
         found = "" if self.found is UNKNOWN else f", found {self.found}"
         outcome = {True: "done", False: "refused", None: "unknown"}[self.done]
         return (
@@ -67,19 +71,19 @@ class ItemHistory:
     """Answers that no client should ever get."""
 
     def begin(self, client: str, key: str, kind: Kind, **asked: Any) -> ItemOperation:
-        """A client sends an operation."""
+        """Record that a client sends an operation now, and return it. `asked` sets its other fields."""
         operation = ItemOperation(client, key, kind, self.now(), **asked)
         self.operations.append(operation)
         return operation
 
     def end(self, operation: ItemOperation, *, done: bool, found: Value | Unknown = UNKNOWN) -> None:
-        """The client has an answer."""
+        """Record the reply to an operation."""
         operation.returned = self.now()
         operation.done = done
         operation.found = found
 
     def strong_by_key(self) -> Iterator[tuple[str, list[ItemOperation]]]:
-        """Per item, everything but eventually consistent reads and reads without an answer."""
+        """Yield each key with its operations, except eventually consistent reads and reads without a reply."""
         keys: dict[str, list[ItemOperation]] = {}
         for operation in self.operations:
             if operation.kind == "get" and (operation.done is None or not operation.consistent):

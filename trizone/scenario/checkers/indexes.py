@@ -1,4 +1,4 @@
-"""An index holds what its table says."""
+"""Compares the rows of a secondary index with those that its table's items require."""
 
 from __future__ import annotations
 
@@ -7,7 +7,12 @@ from typing import AnyStr
 
 
 def wrong_rows(wanted: Mapping[AnyStr, object], found: Mapping[AnyStr, object]) -> Iterator[tuple[AnyStr, str]]:
-    """Yield each key at which the index's rows are not the `wanted` ones, and what the index does there."""
+    """Yield each key at which `found` differs from `wanted`, with a phrase that completes "the index ..."."""
     for key in sorted(wanted.keys() | found.keys()):
         if wanted.get(key) != found.get(key):
-            yield key, "lacks" if key not in found else "has too much" if key not in wanted else "differs"
+            if key not in found:
+                yield key, "lacks"
+            elif key not in wanted:
+                yield key, "has too much"
+            else:
+                yield key, "differs"

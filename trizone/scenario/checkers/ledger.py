@@ -1,7 +1,7 @@
-"""What writers were promised, and whether the table keeps it.
+"""Records the outcomes of writes, and checks a table against them for lost or repeated writes.
 
-A write is *acknowledged*, or it failed for good and is *uncertain*: it may have been carried out, and may even be
-carried out later. A key with an uncertain write is never written again, so that its last value is one of a known few.
+A write is *acknowledged*, or it failed for good and is *uncertain*: it may have been applied, and may even be applied
+later. A key with an uncertain write never gets another value, so that its final value is one of a known few.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 @dataclass
 class Ledger:
-    """Promises about items, whose value is one number, and about counters, which adds of 1 raise."""
+    """The expected values of items, which each hold one number, and of counters, which are incremented by 1."""
 
     acknowledged: dict[str, int] = field(default_factory=dict)
     """The last acknowledged value by key."""
@@ -25,24 +25,24 @@ class Ledger:
     """Adds that failed for good, by counter."""
 
     def may_write(self, key: str) -> bool:
-        """Whether the key's value is known."""
+        """Return whether the key may get a new value, which requires that it has no uncertain write."""
         return key not in self.uncertain
 
     def writes_acknowledged(self) -> int:
-        """How many items have an acknowledged value, and how many adds were acknowledged."""
+        """Return the number of items with an acknowledged value, plus the number of acknowledged increments."""
         return len(self.acknowledged) + self.added.total()
 
     def allowed(self, key: str) -> set[int | None]:
-        """The values that an item may have. None: it may be missing."""
+        """Return the values that the item may have. None among them means that it may be missing."""
         acknowledged = self.acknowledged.get(key)
         return {acknowledged, self.uncertain.get(key, acknowledged)}
 
     def bounds(self, name: str) -> tuple[int, int]:
-        """The least and the most that a counter may be."""
+        """Return the lowest and the highest value that the counter may have."""
         return self.added[name], self.added[name] + self.perhaps_added[name]
 
     def faults_of_items(self, found: Mapping[str, int]) -> list[str]:
-        """What is wrong with the items that a whole scan found: lost, old and invented ones. Empty: all is well."""
+        """Return a message for each lost, stale or unexpected item in the result of a full scan."""
         faults = []
         for key in sorted(self.acknowledged.keys() | self.uncertain.keys() | found.keys()):
             allowed = self.allowed(key)
@@ -51,10 +51,7 @@ class Ledger:
         return faults
 
     def faults_of_counters(self, found: Mapping[str, int]) -> list[str]:
-        """What is wrong with the counters: each is at least what was acknowledged, and at most that plus the rest.
-
-        Without an add that failed for good the two bounds are one, and the counter is exact.
-        """
+        """Return a message for each counter outside its `bounds`, which are equal unless an increment is uncertain."""
         faults = []
         for name in sorted(self.added.keys() | self.perhaps_added.keys() | found.keys()):
             low, high = self.bounds(name)

@@ -1,4 +1,4 @@
-"""Whether a history of one item could have come from one copy that does one operation at a time."""
+"""Checks that one item's history is linearizable: that a single copy, doing one operation at a time, could give it."""
 
 from __future__ import annotations
 
@@ -13,8 +13,11 @@ __all__ = ["Stuck", "Undecided", "after", "check_item", "without_open_puts"]
 
 @dataclass(frozen=True, slots=True)
 class Stuck:
-    """No order fits. `before`: the most operations that could be ordered; `value`: the item then; `next`: those of
-    which none fitted."""
+    """The evidence that a history is not linearizable.
+
+    `before` is the longest valid order, and `value` the item's value after it. `next` holds the operations that could
+    follow by their times, none of which fits.
+    """
 
     before: tuple[ItemOperation, ...]
     value: Value
@@ -27,7 +30,7 @@ class Stuck:
 
 
 def after(operation: ItemOperation, value: Value) -> tuple[bool, Value]:
-    """Whether the operation, as answered, can meet an item of this value, and the item's value then."""
+    """Return whether the operation's reply is possible for an item with this value, and the value afterwards."""
     if operation.done and operation.found is not UNKNOWN and operation.found != value:
         return False, value
     match operation.kind:
@@ -48,13 +51,13 @@ def after(operation: ItemOperation, value: Value) -> tuple[bool, Value]:
 
 
 def check_item(operations: Sequence[ItemOperation], initial: Value = None, steps_max: int = STEPS_MAX) -> Stuck | None:
-    """None if the history is linearizable. Raises Undecided after `steps_max` steps."""
+    """Return None if the history is linearizable, or else the evidence. Raises Undecided after `steps_max` steps."""
     search = _Search(operations, initial)
     return None if search.possible(steps_max) else Stuck(*search.best())
 
 
 def without_open_puts(operations: Sequence[ItemOperation]) -> Iterator[ItemOperation]:
-    """An equivalent history in which every put has an end, for one of only gets and of puts with unique values.
+    """Yield an equivalent history in which every put has ended. It must have only gets, and puts of unique values.
 
     A put of unknown outcome that nobody read may as well never have happened, and one that was read happened before
     the first such read returned. This spares the search the subsets of an outage's many unknown puts.
@@ -62,11 +65,15 @@ def without_open_puts(operations: Sequence[ItemOperation]) -> Iterator[ItemOpera
     for each in operations:
         if each.returned < FOREVER:
             yield each
-        elif seen := [read.returned for read in operations if read.found == each.value]:
-            yield replace(each, returned=max(each.invoked, min(seen)))
+        else:
+            seen = [read.returned for read in operations if read.found == each.value]
+            if seen:
+                yield replace(each, returned=max(each.invoked, min(seen)))
 
 
 class _Search(OrderSearch[ItemOperation, Value]):
+    """The search for a valid order of one item's operations. Its state is the item's value."""
+
     def __init__(self, operations: Sequence[ItemOperation], initial: Value) -> None:
         super().__init__(operations, initial)
         observed = {value for each in operations for value in (each.found, each.expected)}
@@ -79,13 +86,13 @@ class _Search(OrderSearch[ItemOperation, Value]):
             )
             for each in self.operations
         ]
-        """Equal for writes that no operation can tell apart."""
+        """A key for each operation's effect. Writes that no operation can tell apart have equal keys."""
 
     def moves(self, mask: int, value: Value) -> Iterator[tuple[int, Value]]:
-        """What may come next, with the value then: what is likelier to lead to the end first.
+        """Yield the index and resulting value of each operation that may follow those in the bit set `mask`.
 
-        A read that fits now may go at once, without a second choice. Of writes with the same effect, only the one that
-        returned first is tried: in any valid order it can swap places with the others.
+        The most promising come first. A read that fits now is taken at once, without alternatives. Of writes with the
+        same effect, only the one that returned first is tried: in any valid order it can swap places with the others.
         """
         changes: dict[object, tuple[int, Value]] = {}
         for at in sorted(self.candidates(mask), key=lambda at: self.operations[at].returned):

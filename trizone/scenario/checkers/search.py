@@ -1,9 +1,9 @@
-"""A search for an order in which operations that overlapped could have come one after the other.
+"""Searches for a sequential order that explains concurrent operations: the core of a linearizability check.
 
-That of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993): put any operation next that began before
-every other open one had returned, and go back when nothing fits; with Lowe's memory of the (operations done, state)
-pairs that have led nowhere ("Testing for linearizability", 2017). An operation whose outcome is unknown never returned:
-it may come at any time after its beginning, or never.
+The algorithm is Wing and Gong's ("Testing and Verifying Concurrent Objects", 1993): take next any operation that began
+before every other remaining one had returned, and backtrack when none fits. It adds Lowe's cache of the (operations
+done, state) pairs already tried ("Testing for linearizability", 2017). An operation whose outcome is unknown never
+returned: it may take effect at any time after it began, or never.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ STEPS_MAX: Final = 400_000
 
 
 class Undecided(Exception):  # noqa: N818
-    """The search was given up."""
+    """The search reached its limit of steps without a result."""
 
 
 class Timed(Protocol):
-    """What is ordered. `returned` is FOREVER if nobody knows what became of it."""
+    """An operation with a start and an end time. `returned` is FOREVER if its outcome is unknown."""
 
     invoked: float
     returned: float
@@ -32,20 +32,25 @@ S = TypeVar("S", bound=Hashable)
 
 
 class OrderSearch(ABC, Generic[O, S]):
-    """One search, from the state `initial`. Subclasses say what fits where."""
+    """A depth-first search from the state `initial`. Subclasses define the operations' effects in `moves`.
+
+    A `mask` is the set of operations that are already ordered: bit i stands for `operations[i]`.
+    """
 
     def __init__(self, operations: Sequence[O], initial: S) -> None:
         self.operations = sorted(operations, key=lambda operation: operation.invoked)
         self._initial = initial
         self._known = sum(1 << at for at, operation in enumerate(self.operations) if operation.returned < FOREVER)
+        """The mask of the operations with a known outcome, all of which an order must contain."""
         self._best: tuple[list[int], S, int] = ([], initial, 0)
+        """The longest order found so far, with its final state and its mask."""
 
     @abstractmethod
     def moves(self, mask: int, state: S) -> Iterator[tuple[int, S]]:
-        """What may come next, by its index, with the state then: what is likelier to lead to the end first."""
+        """Yield the index and resulting state of each operation that may come next, the most promising first."""
 
     def possible(self, steps_max: int = STEPS_MAX) -> bool:
-        """Whether there is an order. Raises Undecided after `steps_max` steps."""
+        """Return whether a valid order exists. Raises Undecided after `steps_max` steps."""
         seen: set[tuple[int, S]] = set()
         order: list[int] = []
         stack = [(0, self.moves(0, self._initial))]
@@ -72,10 +77,11 @@ class OrderSearch(ABC, Generic[O, S]):
         raise Undecided(f"no verdict on {len(self.operations)} operations after {steps_max} steps")
 
     def candidates(self, mask: int) -> list[int]:
-        """Operations that no other open one must precede."""
+        """Return the indexes of the remaining operations that no other remaining one must precede."""
         operations = self.operations
         found: list[int] = []
-        at, first_return = _first_open(mask), FOREVER
+        at = _first_open(mask)
+        first_return = FOREVER
         while at < len(operations) and operations[at].invoked <= first_return:
             if not mask >> at & 1:
                 found.append(at)
@@ -84,7 +90,7 @@ class OrderSearch(ABC, Generic[O, S]):
         return [at for at in found if operations[at].invoked <= first_return]
 
     def best(self) -> tuple[tuple[O, ...], S, tuple[O, ...]]:
-        """The most operations that could be ordered, the state then, and those of which none fitted."""
+        """Return the longest valid order, the state after it, and the candidates of which none could follow."""
         order, state, mask = self._best
         operations = self.operations
         return (
@@ -95,5 +101,5 @@ class OrderSearch(ABC, Generic[O, S]):
 
 
 def _first_open(mask: int) -> int:
-    """The lowest bit that is not set."""
+    """Return the index of the lowest bit that is not set."""
     return (~mask & (mask + 1)).bit_length() - 1

@@ -1,4 +1,8 @@
-"""Makes the workload's calls, shows their every attempt, and measures them."""
+"""Sends the built-in workload's requests with retries, exposes every attempt, and measures pauses.
+
+A *call* is a request with its retries, and is *abandoned* if none succeeds in time. A *pause* is how long a client
+thread waits for a success.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +25,9 @@ from trizone.scenario.chronicle import Chronicle
 from trizone.toolkit.client.dynamo_client import DynamoClient
 
 CALL_TIMEOUT_S = 60.0
-FIRST_DELAY_S, DELAY_MAX_S = 0.02, 0.25
-"""Shorter than an SDK's, so that a pause is the cluster's and not the client's."""
+FIRST_DELAY_S = 0.02
+DELAY_MAX_S = 0.25
+"""The delays between retries are shorter than an SDK's, so that a measured pause is the cluster's own."""
 _WRITES = ("PutItem", "UpdateItem", "TransactWriteItems")
 
 
@@ -36,7 +41,7 @@ class WorkloadAttempt(NamedTuple):
     error: str = ""
 
     def operation(self, client: str, kind: Kind, key: str, value: int | None = None) -> ItemOperation:
-        """The attempt as the checkers want it."""
+        """Convert the attempt to an operation for the consistency checkers."""
         returned = FOREVER if self.done is None else self.ended
         return ItemOperation(client, key, kind, self.began, value, returned=returned, done=self.done)
 
@@ -50,7 +55,7 @@ class _Pause(NamedTuple):
 
 
 class WorkloadCaller(DynamoClient):
-    """It serves all threads. No attempt is repeated after `deadline`, a time of the run."""
+    """The client that all workload threads share. It stops retrying at `deadline`, in seconds since the run began."""
 
     def __init__(self, router: DynamoClient, chronicle: Chronicle) -> None:
         super().__init__(router.endpoint, router.variables)
@@ -63,8 +68,9 @@ class WorkloadCaller(DynamoClient):
         self._lock = threading.Lock()
 
     def attempts(self, operation: str, request: Callable[[], dict[str, Any]]) -> Iterator[WorkloadAttempt]:
-        """Send what `request` returns each time, until an attempt succeeds or the call is abandoned."""
-        backoff, made = Backoff(FIRST_DELAY_S, DELAY_MAX_S, self._jitter), []
+        """Send `request()` and yield each attempt, until one succeeds or the call is abandoned."""
+        backoff = Backoff(FIRST_DELAY_S, DELAY_MAX_S, self._jitter)
+        made = []
         for number in count(1):
             attempt = self._attempt(operation, request(), number)
             made.append(attempt)
@@ -79,21 +85,25 @@ class WorkloadCaller(DynamoClient):
         return list(self.attempts(operation, lambda: request))[-1]
 
     def pause_check(self, access: str, limit_s: float) -> ScenarioCheck:
-        """Whether no client waited so long for a "read" or a "write" to succeed."""
-        name, expected = f"{access}_pause", f"{access}s pause under {limit_s:g} s"
+        """Check that every pause of this `access`, "read" or "write", was shorter than `limit_s`."""
+        name = f"{access}_pause"
+        expected = f"{access}s pause under {limit_s:g} s"
         if (longest := self._longest.get(access)) is None:
             return ScenarioCheck(name, None, expected, f"it made no {access}s")
-        passed, observed = longest.seconds < limit_s, f"the longest pause was {longest.seconds:.2f} s"
+        passed = longest.seconds < limit_s
+        observed = f"the longest pause was {longest.seconds:.2f} s"
         return ScenarioCheck(name, passed, expected, observed, () if passed else (longest.proof,))
 
     def _attempt(self, operation: str, request: dict[str, Any], number: int) -> WorkloadAttempt:
+        """Send the request once, count it, and classify its outcome."""
         headers = {
             "content-type": "application/x-amz-json-1.0",
             "x-amz-target": f"DynamoDB_20120810.{operation}",
             "amz-sdk-invocation-id": str(uuid.uuid4()),
             "amz-sdk-request": f"attempt={number}",
         }
-        began, counted_error = self._chronicle.now(), ""
+        began = self._chronicle.now()
+        counted_error = ""
         try:
             response = orjson.loads(self._try(SERVICE, "POST", "/", headers, orjson.dumps(request)))
             attempt = WorkloadAttempt(began, self._chronicle.now(), True, response)
@@ -107,14 +117,17 @@ class WorkloadCaller(DynamoClient):
         return attempt
 
     def _count_call(self, operation: str, made: list[WorkloadAttempt]) -> None:
+        """Count a finished call, and keep its attempts as evidence if its pause is the longest so far."""
         first, last = made[0], made[-1]
         self._chronicle.traffic.count_call(first.began, last.ended - first.began)
         since = getattr(self._client, "failing_since", None) or first.began  # a pause outlasts an abandoned call
         self._client.failing_since = None if last.done else since
-        access, seconds = "write" if operation in _WRITES else "read", last.ended - since
+        access = "write" if operation in _WRITES else "read"
+        seconds = last.ended - since
         with self._lock:
             self.calls += 1
             self.abandoned += not last.done
             if access not in self._longest or seconds > self._longest[access].seconds:
                 summary = f"{operation} waited from {since:.2f} s to {last.ended:.2f} s; its first and last attempts:"
-                self._longest[access] = _Pause(seconds, "\n".join([summary, *map(str, made[:5] + made[5:][-5:])]))
+                first_and_last = made[:5] + made[5:][-5:]
+                self._longest[access] = _Pause(seconds, "\n".join([summary, *map(str, first_and_last)]))

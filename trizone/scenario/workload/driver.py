@@ -1,4 +1,4 @@
-"""Runs the workload's clients, reads what they have left, and gives the verdict."""
+"""Runs the clients of a scenario's built-in workload in threads, then reads their tables and checks the data."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from trizone.toolkit.client.dynamo_client import DynamoClient
 from trizone.toolkit.terminal.text import counted
 
 PAUSE_LIMIT_S = 10.0
-"""For a scenario that sets none."""
+"""The longest acceptable wait for a read or a write, unless the scenario sets its own."""
 GRACE_S = 15.0
 """At the end, the time for open calls to succeed."""
 AUDIT_TIMEOUT_S = 30.0
@@ -32,10 +32,11 @@ POLL_S = 0.25
 
 
 class BuiltInWorkload:
-    """The clients run in the `with` block. Call `finish` and then `checks` before it ends."""
+    """The set of clients, which run during the `with` block. Call `finish` and then `checks` before it ends."""
 
     def __init__(self, router: DynamoClient, tables: WorkloadTables, chronicle: Chronicle) -> None:
-        self._tables, self._chronicle = tables, chronicle
+        self._tables = tables
+        self._chronicle = chronicle
         self._caller = WorkloadCaller(router, chronicle)
         self._reader = DynamoClient(router.endpoint, router.variables, interactive=True)
         self._lost = CheckEvidence("lost_writes", "nothing acknowledged is lost", "write")
@@ -79,7 +80,7 @@ class BuiltInWorkload:
             thread.finish()
 
     def checks(self, expect: Expectations) -> Iterator[ScenarioCheck]:
-        """Read the tables, and judge. The data is checked whatever `expect` says."""
+        """Read the tables, and yield all checks. `expect` only sets limits: the data is always checked."""
         self._registers.audit()
         _audit(self._audit_items, self._lost, self._doubled)
         _audit(self._audit_books, self._whole)
@@ -88,7 +89,8 @@ class BuiltInWorkload:
         write_limit_s = expect.write_pause_under or PAUSE_LIMIT_S
         yield self._caller.pause_check("write", write_limit_s)
         yield self._caller.pause_check("read", expect.read_pause_under or max(PAUSE_LIMIT_S, write_limit_s))
-        allowed, abandoned = expect.abandoned_max or 0, self._caller.abandoned
+        allowed = expect.abandoned_max or 0
+        abandoned = self._caller.abandoned
         expected = f"at most {counted(allowed, 'call')} abandoned"
         yield ScenarioCheck("abandoned", abandoned <= allowed, expected, f"{abandoned} of {self._caller.calls}")
 
@@ -104,11 +106,13 @@ class BuiltInWorkload:
             yield item["id"]["S"], item
 
     def _audit_items(self) -> None:
+        """Check the final items and counters for lost and doubled writes."""
         found = {key: number_in(item) for key, item in self._scan(ConsistentRead=True)}
         self._puts.audit(found)
         self._counters.audit(found)
 
     def _audit_books(self) -> None:
+        """Check the final balances against the receipts that the transfers wrote."""
         accounts = self._bank.settled_accounts(self._reader)
         keys = [key for key, _ in self._scan(ConsistentRead=True)]
         if accounts == self._bank.settled_accounts(self._reader):
@@ -117,9 +121,11 @@ class BuiltInWorkload:
             self._whole.doubt("the accounts changed while the receipts were read")
 
     def _audit_index(self) -> None:
+        """Wait for the index to match its table, and record the differences that remain."""
         deadline = time.monotonic() + AUDIT_TIMEOUT_S
         while True:
-            wanted, found = self._rows(ConsistentRead=True), self._rows(IndexName=INDEX)
+            wanted = self._rows(ConsistentRead=True)
+            found = self._rows(IndexName=INDEX)
             if wanted == found or time.monotonic() > deadline:
                 break
             time.sleep(POLL_S)
@@ -132,7 +138,10 @@ class BuiltInWorkload:
             )
 
     def _rows(self, **how: Any) -> dict[str, list[str]]:
-        """A list for each key, because a wrong index may have an item on two shelves."""
+        """Scan the table or the index, and describe the rows that have the index's key, `shelf`.
+
+        Each item gets a list, because a faulty index may hold it under two keys.
+        """
         rows = defaultdict(list)
         for key, item in self._scan(**how):
             if "shelf" in item:

@@ -16,21 +16,25 @@ from trizone.scenario.workload.caller import WorkloadCaller
 from trizone.scenario.workload.tables import key_of, number_in
 
 OPERATIONS_MAX = 300
-"""Then the clients go on to a new item, and the old one's history is judged and forgotten."""
+"""After this many operations the clients move to a new item, and the old one's history is checked and discarded."""
 
 
 @dataclass
 class _Register:
+    """One item, with its history and the number of calls in progress on it."""
+
     key: str
     operations: list[ItemOperation] = field(default_factory=list)
     open_calls: int = 0
 
 
 class RegisterClients:
-    """Any number of threads may `put` and `get`, each under its own name."""
+    """The writers and readers of the item. Any number of threads may `put` and `get`, each under its own name."""
 
     def __init__(self, caller: WorkloadCaller, table: str, evidence: CheckEvidence) -> None:
-        self._caller, self._table, self._evidence = caller, table, evidence
+        self._caller = caller
+        self._table = table
+        self._evidence = evidence
         self._values = count(1)
         self._keys = (f"register-{number}" for number in count())
         self._current = _Register(next(self._keys))
@@ -64,6 +68,7 @@ class RegisterClients:
 
     @contextmanager
     def _register(self) -> Iterator[_Register]:
+        """Yield the current item for one call. The last call to finish on a retired item checks its history."""
         with self._lock:
             register = self._current
             register.open_calls += 1
@@ -77,6 +82,7 @@ class RegisterClients:
             self._judge(register)
 
     def _judge(self, register: _Register) -> None:
+        """Check that the item's history is linearizable, and record the result."""
         try:
             if stuck := check_item(list(without_open_puts(register.operations))):
                 self._evidence.violate(f"no order fits the operations on {register.key}", stuck)

@@ -1,4 +1,7 @@
-"""Creates and deletes the workload's tables, and those that a killed run has left."""
+"""Creates and deletes the tables of a scenario's built-in workload, and deletes those that a killed run has left.
+
+A table's name contains the name of its run's lease, which expires when the run dies.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +22,19 @@ _NAME = re.compile(rf"{TAG}-(?P<lease>[0-9a-f]{{12}})-(?:items|accounts)")
 
 
 class WorkloadTables(NamedTuple):
-    """Their names. Each transfer writes both, so that it spans partitions."""
+    """The names of the workload's two tables. Each transaction of a transfer writes both, so it spans partitions."""
 
     items: str
     accounts: str
 
 
 def key_of(name: str) -> dict[str, Any]:
-    """The key of an item of either table."""
+    """Return the key of the item `name`, in either table."""
     return {"id": {"S": name}}
 
 
 def number_in(item: dict[str, Any] | None) -> int | None:
-    """The value of an item, or None if there is none."""
+    """Return the number in the item's attribute `n`, or None if the item or the number is missing."""
     return int(item["n"]["N"]) if item and "N" in item.get("n", ()) else None
 
 
@@ -39,7 +42,7 @@ def number_in(item: dict[str, Any] | None) -> int | None:
 def own_tables(
     router: RouterClient, lease: FaultLease, region: str, say: Callable[[str], None]
 ) -> Iterator[WorkloadTables]:
-    """New tables, which are deleted after the block."""
+    """Create the run's tables, and delete them after the block."""
     tables = WorkloadTables(*(f"{TAG}-{lease.name}-{kind}" for kind in WorkloadTables._fields))
     try:
         for name in tables:
@@ -69,7 +72,7 @@ def remove_leftovers(router: RouterClient, lease: FaultLease, region: str, say: 
 
 
 def _tag(name: str, region: str) -> dict[str, str]:
-    """It does not fit a copy under another name or in another region."""
+    """Return the tag that marks a workload's table. It does not match a copy with another name or region."""
     return {"Key": TAG, "Value": f"{region}/{name}"}
 
 

@@ -1,4 +1,4 @@
-"""The clients that move money between accounts and read them all, to see whether transactions are whole."""
+"""The workload's clients that move money between accounts and read them all, to check that transactions are atomic."""
 
 from __future__ import annotations
 
@@ -15,17 +15,25 @@ from trizone.scenario.workload.tables import WorkloadTables, key_of
 from trizone.toolkit.client.dynamo_client import DynamoClient
 
 TRANSFERS_MAX = 40_000
-"""More than the longest scenario makes."""
+"""A bound on the recorded transfers, which even the longest scenario does not reach."""
 COLLISIONS_MAX = 2
-"""Then transfers wait for the reader. On a slow cluster they would starve it, which is no pause of the cluster."""
+"""After this many cancelled reads in a row, transfers wait for the reader.
+
+On a slow cluster they would otherwise starve it, which would be mistaken for a pause of the cluster.
+"""
 SHOWN_ATTEMPTS = 8
 
 
 class BankClients:
-    """One thread may `transfer`, and another `look`. Each transfer leaves a receipt in the other table."""
+    """The bank's two clients: one thread may call `transfer`, and another `look`.
+
+    Each transfer also puts an item, its *receipt*, into the items table, which shows later whether it happened.
+    """
 
     def __init__(self, caller: WorkloadCaller, tables: WorkloadTables, evidence: CheckEvidence) -> None:
-        self._caller, self._tables, self._evidence = caller, tables, evidence
+        self._caller = caller
+        self._tables = tables
+        self._evidence = evidence
         self._bank = Bank()
         self._gets = [_get(tables.accounts, f"account-{number}") for number in range(self._bank.accounts)]
         self._latest: deque[str] = deque(maxlen=SHOWN_ATTEMPTS)
@@ -34,7 +42,8 @@ class BankClients:
 
     def transfer(self) -> None:
         """Move an amount. All attempts have one token, so it must be applied at most once."""
-        if (number := len(self._bank.transfers)) >= TRANSFERS_MAX or self._collisions >= COLLISIONS_MAX:
+        number = len(self._bank.transfers)
+        if number >= TRANSFERS_MAX or self._collisions >= COLLISIONS_MAX:
             return
         source, target = self._random.sample(range(self._bank.accounts), 2)
         amount = self._random.randint(1, 9)
@@ -51,13 +60,15 @@ class BankClients:
             self._evidence.count()
 
     def look(self) -> None:
-        """Read all accounts in one transaction: their sum never changes."""
+        """Read all accounts in one transaction, and check that their sum is unchanged."""
         for attempt in self._caller.attempts("TransactGetItems", lambda: {"TransactItems": self._gets}):
-            self._collisions += attempt.error == "TransactionCanceledException"
+            if attempt.error == "TransactionCanceledException":
+                self._collisions += 1
         self._collisions = 0
         if attempt.done:
             balances = [balance_of(each.get("Item", {})) for each in attempt.response["Responses"]]
-            if sum(balances) != (total := len(balances) * OPENING):
+            total = len(balances) * OPENING
+            if sum(balances) != total:
                 summary = f"the accounts held {sum(balances)} in all, not {total}"
                 self._evidence.violate(summary, *self._latest.copy(), f"{attempt}: read the accounts as {balances}")
 

@@ -1,4 +1,8 @@
-"""The clients that find lost and doubled writes. Each item has one writer, which so knows what it must hold."""
+"""The workload's clients that detect lost and doubled writes.
+
+Each item has only one writer, which therefore knows its value. A write without a clear reply is *uncertain*: it may
+take effect at any later time, or never.
+"""
 
 from __future__ import annotations
 
@@ -16,17 +20,20 @@ from trizone.scenario.workload.tables import key_of, number_in
 ITEMS_MAX = 10_000
 COUNTERS_MAX = 1_000
 SHELVES = 16
+"""The number of values of the attribute `shelf`, which is the partition key of the table's index."""
 NEW_ITEM_CHANCE = 0.7
 SHOWN_ADDS = 6
 
 
 class PutClient:
-    """Puts new items and replaces old ones. A put returns the old item, so that it cannot cover up a loss."""
+    """A client that creates and replaces items. Each put checks the old item, so that it cannot hide a lost write."""
 
     def __init__(self, caller: WorkloadCaller, table: str, lost: CheckEvidence) -> None:
         self.last_puts: dict[str, ItemOperation] = {}
-        """By key, the last one that was acknowledged."""
-        self._caller, self._table, self._lost = caller, table, lost
+        """The last acknowledged put of each key."""
+        self._caller = caller
+        self._table = table
+        self._lost = lost
         self._ledger = Ledger()
         self._values = count(1)
         self._items = 0
@@ -43,14 +50,16 @@ class PutClient:
                 put = attempt.operation("writer", "put", key, value)
                 put.found = number_in(attempt.response.get("Attributes"))
                 self._judge(key, put.found, put)
-                self._ledger.acknowledged[key], self.last_puts[key] = value, put
+                self._ledger.acknowledged[key] = value
+                self.last_puts[key] = put
                 self._lost.count()
             elif attempt.done is None:
                 self._ledger.uncertain[key] = value
 
     def audit(self, found: Mapping[str, int | None]) -> None:
         """Judge the values at the end."""
-        for key in (f"item-{number}" for number in range(self._items)):
+        for number in range(self._items):
+            key = f"item-{number}"
             self._judge(key, found.get(key), f"the final strong scan found {found.get(key)}")
 
     def _choose_key(self) -> str:
@@ -59,17 +68,21 @@ class PutClient:
             return f"item-{self._items - 1}"
         return f"item-{self._random.randrange(self._items)}"
 
-    def _judge(self, key: str, found: int | None, witness: object) -> None:
+    def _judge(self, key: str, found: int | None, observation: object) -> None:
+        """Record a lost write if the item must not have the value `found`. `observation` says how it was read."""
         if found not in self._ledger.allowed(key):
             summary = f"{key} is {found or 'missing'}, not {self._ledger.acknowledged.get(key, 'missing')}"
-            self._lost.violate(summary, self.last_puts.get(key, "no put was acknowledged"), witness)
+            self._lost.violate(summary, self.last_puts.get(key, "no put was acknowledged"), observation)
 
 
 class CounterClient:
-    """Adds 1 to a counter. After an uncertain add it takes the next counter, whose value is exact again."""
+    """A client that increments a counter. After an uncertain add it takes the next one, whose value is exact again."""
 
     def __init__(self, caller: WorkloadCaller, table: str, lost: CheckEvidence, doubled: CheckEvidence) -> None:
-        self._caller, self._table, self._lost, self._doubled = caller, table, lost, doubled
+        self._caller = caller
+        self._table = table
+        self._lost = lost
+        self._doubled = doubled
         self._ledger = Ledger()
         self._last_adds: dict[str, deque[ItemOperation]] = {}
         self._wrong: set[str] = set()
@@ -105,9 +118,11 @@ class CounterClient:
         for key in self._last_adds:
             self._judge(key, found.get(key) or 0, f"the final strong scan found {found.get(key)}")
 
-    def _judge(self, key: str, found: int, *witnesses: str) -> None:
+    def _judge(self, key: str, found: int, *observations: str) -> None:
+        """Record a lost or doubled write if the counter is out of bounds, but only once for each counter."""
         low, high = self._ledger.bounds(key)
         if not low <= found <= high and key not in self._wrong:
             self._wrong.add(key)
             summary = f"{key} is {found} after {low} acknowledged and {high - low} uncertain adds"
-            (self._lost if found < low else self._doubled).violate(summary, *self._last_adds[key], *witnesses)
+            evidence = self._lost if found < low else self._doubled
+            evidence.violate(summary, *self._last_adds[key], *observations)
