@@ -48,20 +48,20 @@ class Verdict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Patterns:
-    """Any of `texts`, or with `inverted` anything else."""
+    """The wildcard patterns of an Action or Resource. `inverted` stands for NotAction or NotResource."""
 
     texts: tuple[str, ...]
     inverted: bool = False
 
     def match(self, value: str, context: Context) -> bool:
-        """Whether `value` matches. Variables get their values from `context`."""
+        """Return whether `value` matches. Variables get their values from `context`."""
         found = any(
             text is not None and glob(text).matches(value) for text in (filled(each, context) for each in self.texts)
         )
         return found != self.inverted
 
     def match_prefix(self, prefix: str, context: Context, *, every: bool) -> bool:
-        """Whether `every` value that begins with `prefix` is sure to match, or else whether one of them may."""
+        """Return whether some value with this prefix may match or, with `every`, whether all such values must."""
         texts = [text for each in self.texts if (text := filled(each, context)) is not None]
         test = Glob.covers if every != self.inverted else Glob.overlaps
         return any(test(glob(text), prefix) for text in texts) != self.inverted
@@ -82,7 +82,7 @@ class Statement:
     is_current: bool = field(default=True, compare=False)
 
     def applies(self, action: str, resource: str, principal: Context) -> bool:
-        """Whether the statement matches this action and resource, ignoring conditions."""
+        """Return whether the statement matches this action and resource, ignoring conditions."""
         if not self.actions.match(action.lower(), principal):
             return False
         if action.startswith("s3:") and "/" in resource:  # the resource is a key prefix and a star
@@ -90,8 +90,9 @@ class Statement:
         return self.resources.match(resource, principal)
 
     def names(self, arn: str, account: str) -> bool:
-        """Whether a resource policy's statement names the user with this ARN. As in IAM, an Allow for the whole account
-        does not: it delegates to the users' own policies.
+        """Return whether a resource policy's statement names the user with this ARN.
+
+        As in IAM, an Allow for the whole account does not: it delegates to the users' own policies.
         """
         for principal in self.principals or ():
             if principal == "*" or glob(principal).matches(arn):
@@ -106,7 +107,7 @@ class Statement:
         return [each for each in self.principals or () if _USER_OR_ACCOUNT.fullmatch(each) is None]
 
     def bound(self, principal: Context) -> Statement:
-        """The statement with the principal's variables substituted."""
+        """Return the statement with the principal's variables substituted in its conditions."""
         return replace(self, conditions=tuple(condition.bound(principal) for condition in self.conditions))
 
     def as_in_iam(self) -> Statement:
@@ -117,7 +118,7 @@ class Statement:
         return replace(self, resources=resources, conditions=tuple(each.literal() for each in self.conditions))
 
     def holds(self, context: Context) -> bool:
-        """Whether the request fulfils the conditions."""
+        """Return whether the request fulfils the conditions."""
         return all(condition.holds(context, strict=not self.deny) for condition in self.conditions)
 
 
@@ -125,7 +126,7 @@ Policy = tuple[Statement, ...]
 
 
 def condition_keys(statements: Iterable[Statement]) -> frozenset[str]:
-    """The condition keys that the statements use, also as variables, in lower case."""
+    """Return the condition keys that the statements use, also as variables, in lower case."""
     return frozenset().union(*(condition.keys for statement in statements for condition in statement.conditions))
 
 
@@ -171,6 +172,7 @@ def policy_of(document: str, *, of_resource: bool = False) -> Policy:
 
 
 def _statement(content: Any, place: str, of_resource: bool) -> Statement:
+    """Parse one statement. `place` names it in error messages, as in "statement 2"."""
     if not isinstance(content, dict):
         raise _invalid(f"{place} is not an object")
     unknown = sorted(set(content) - _MEMBERS)
@@ -199,6 +201,7 @@ def _statement(content: Any, place: str, of_resource: bool) -> Statement:
 
 
 def _patterns(content: dict[str, Any], name: str, place: str) -> Patterns:
+    """Parse the member `name` or its negation, such as NotAction. Exactly one of the two must be present."""
     given = [each for each in (name, f"Not{name}") if each in content]
     if len(given) != 1:
         raise _invalid(f"{place} must have either {name} or Not{name}")
@@ -217,6 +220,7 @@ def _check_resource(text: str, place: str) -> None:
 
 
 def _principals(content: dict[str, Any], place: str, of_resource: bool) -> tuple[str, ...] | None:
+    """Parse the Principal, which a resource policy must have. Return None for a user's policy, which must not."""
     if not of_resource:
         if "Principal" in content:
             raise _invalid(f"{place} has a Principal, which only a table's policy has")
@@ -234,7 +238,7 @@ def _principals(content: dict[str, Any], place: str, of_resource: bool) -> tuple
 
 
 def _texts(value: Any) -> tuple[str, ...]:
-    """A text or a list of texts; empty for anything else."""
+    """Return a non-empty string, or a list of such strings, as a tuple. Return () for anything else."""
     several: Sequence[Any] = value if isinstance(value, list) else [value]
     return tuple(several) if all(isinstance(each, str) and each for each in several) else ()
 
