@@ -27,21 +27,21 @@ def member(disk: Disk | None = None, contact: Contact | None = None, memory_byte
 
 def leading(disk: Disk | None = None, contact: Contact | None = None, memory_bytes: int = 1 << 20) -> Member:
     """Return replica 1 as a serving leader, elected by replica 2, with its whole log flushed and applied."""
-    it = member(disk, contact, memory_bytes)
-    epoch = it.replica.epoch + 1
-    it.perform(it.replica.elections.start_election(0.0))
-    it.perform(it.replica.step(VoteReply(2, 1, epoch, True, pre=True), 0.0))
-    it.flush()
-    it.perform(it.replica.step(VoteReply(2, 1, epoch, True), 0.0))
-    it.flush()
-    acknowledge(it, 2)
-    it.settle()
-    it.perform(it.replica.tick(1.0))
-    assert it.replica.may_write()
-    it.sent()
-    return it
+    node = member(disk, contact, memory_bytes)
+    epoch = node.replica.epoch + 1
+    node.perform(node.replica.elections.start_election(0.0))
+    node.perform(node.replica.step(VoteReply(2, 1, epoch, True, pre=True), 0.0))
+    node.flush()
+    node.perform(node.replica.step(VoteReply(2, 1, epoch, True), 0.0))
+    node.flush()
+    acknowledge(node, 2)
+    node.settle()
+    node.perform(node.replica.tick(1.0))
+    assert node.replica.may_write()
+    node.sent()
+    return node
 
 
-def acknowledge(it: Member, peer: int) -> None:
+def acknowledge(node: Member, peer: int) -> None:
     """Deliver the peer's acknowledgement of the leader's whole log."""
-    it.perform(it.replica.step(AppendReply(peer, 1, it.replica.epoch, True, it.replica.last_position), 0.0))
+    node.perform(node.replica.step(AppendReply(peer, 1, node.replica.epoch, True, node.replica.last_position), 0.0))

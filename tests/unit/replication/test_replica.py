@@ -49,33 +49,33 @@ class FakeContact:
 
 def test_a_single_voter_leads_at_once() -> None:
     """It asks nobody, commits on its own flush, and its lease never ends."""
-    it = Member(1, Membership((1,)), TIMING)
-    it.perform(it.replica.elections.start_election(0.0))
-    assert (it.replica.role, it.replica.epoch, it.outbox) == ("leader", 1, [])
-    assert it.replica.commit == 0
-    it.settle()
-    it.perform(it.replica.tick(1.0))
-    assert it.replica.may_write()
-    assert it.replica.may_read(1e6)
-    assert it.replica.elections.check_quorum(1e6) is NOTHING
-    it.perform(it.replica.propose([b"a", b"b"], 2.0))
-    assert it.replica.commit == 1
-    it.settle()
-    assert it.replica.commit == 3
-    assert [entry.payload for entry in it.disk.entries] == [b"", b"a", b"b"]
+    node = Member(1, Membership((1,)), TIMING)
+    node.perform(node.replica.elections.start_election(0.0))
+    assert (node.replica.role, node.replica.epoch, node.outbox) == ("leader", 1, [])
+    assert node.replica.commit == 0
+    node.settle()
+    node.perform(node.replica.tick(1.0))
+    assert node.replica.may_write()
+    assert node.replica.may_read(1e6)
+    assert node.replica.elections.check_quorum(1e6) is NOTHING
+    node.perform(node.replica.propose([b"a", b"b"], 2.0))
+    assert node.replica.commit == 1
+    node.settle()
+    assert node.replica.commit == 3
+    assert [entry.payload for entry in node.disk.entries] == [b"", b"a", b"b"]
 
 
 def test_a_peer_far_behind_is_fed_from_the_log() -> None:
     """A leader that restarted has nothing in memory: it asks for a read, and sends nothing else meanwhile."""
     disk = Disk(HardState(1, 2), list(entries(1, 9)), applied=9)
-    it = leading(disk)
-    it.perform(it.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
-    assert it.woken.count(3) == 1
-    fetch = it.replica.sending.append_for(3, 500)
+    node = leading(disk)
+    node.perform(node.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
+    assert node.woken.count(3) == 1
+    fetch = node.replica.sending.append_for(3, 500)
     assert fetch == Fetch(3, 5, 500)
-    assert not it.replica.has_append_for(3)
-    assert it.replica.sending.append_for(3, 500) is None
-    made = it.replica.sending.fetched(3, entries(5, 7))
+    assert not node.replica.has_append_for(3)
+    assert node.replica.sending.append_for(3, 500) is None
+    made = node.replica.sending.fetched(3, entries(5, 7))
     assert isinstance(made, Append)
     assert (made.previous_position, made.previous_epoch, made.entries) == (4, 1, entries(5, 7))
 
@@ -84,29 +84,29 @@ def test_a_peer_far_behind_is_fed_from_the_log() -> None:
     "read", [(), entries(6, 7), entries(5, 7, epoch=9)], ids=["nothing", "another place", "another epoch"]
 )
 def test_a_log_read_with_the_wrong_entries_is_dropped_and_retried(read: tuple[Entry, ...]) -> None:
-    it = leading(Disk(HardState(1, 2), list(entries(1, 9)), applied=9))
-    it.perform(it.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
-    it.replica.sending.append_for(3, 500)
-    assert it.replica.sending.fetched(3, read) is None
-    assert it.replica.sending.append_for(3, 500) == Fetch(3, 5, 500)
+    node = leading(Disk(HardState(1, 2), list(entries(1, 9)), applied=9))
+    node.perform(node.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
+    node.replica.sending.append_for(3, 500)
+    assert node.replica.sending.fetched(3, read) is None
+    assert node.replica.sending.append_for(3, 500) == Fetch(3, 5, 500)
 
 
 def test_match_of_is_known_only_to_a_leader_and_only_for_its_peers() -> None:
     """Log trimming calls it for every member of the partition, including the leader."""
-    it = leading()
-    assert [it.replica.match_of(replica) for replica in (1, 2, 3)] == [None, it.replica.last_position, 0]
-    it.perform(it.replica.elections.step_down(1.0))
-    assert it.replica.match_of(2) is None
+    node = leading()
+    assert [node.replica.match_of(replica) for replica in (1, 2, 3)] == [None, node.replica.last_position, 0]
+    node.perform(node.replica.elections.step_down(1.0))
+    assert node.replica.match_of(2) is None
 
 
 def test_a_log_read_is_dropped_if_the_connection_or_the_leadership_ended_meanwhile() -> None:
-    it = leading(Disk(HardState(1, 2), list(entries(1, 9)), applied=9))
-    it.perform(it.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
-    it.replica.sending.append_for(3, 500)
-    it.replica.sending.lane_broken(3)
-    assert it.replica.sending.fetched(3, entries(5, 7)) is None
-    it.perform(it.replica.elections.step_down(1.0))
-    assert it.replica.sending.fetched(3, entries(5, 7)) is None
+    node = leading(Disk(HardState(1, 2), list(entries(1, 9)), applied=9))
+    node.perform(node.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
+    node.replica.sending.append_for(3, 500)
+    node.replica.sending.lane_broken(3)
+    assert node.replica.sending.fetched(3, entries(5, 7)) is None
+    node.perform(node.replica.elections.step_down(1.0))
+    assert node.replica.sending.fetched(3, entries(5, 7)) is None
 
 
 def test_a_peer_that_needs_trimmed_entries_is_probed_at_the_start_of_the_log() -> None:
@@ -145,23 +145,23 @@ def test_a_peer_that_needs_trimmed_entries_is_probed_at_the_start_of_the_log() -
 
 def test_a_restarted_follower_reads_what_it_has_to_apply() -> None:
     """It loads older entries from disk, in batches whose size the caller chooses, and takes newer ones from memory."""
-    it = member(Disk(HardState(1, 2), list(entries(1, 6)), applied=2))
-    it.perform(it.replica.step(Append(2, 1, 1, 6, 1, entries(7, 8), 8), 0.0))
-    assert it.loading == (3, 6)
-    it.load(3)
-    assert it.loading is None
-    assert [entry.position for entry in it.apply()] == [3, 4, 5]
-    assert it.loading == (6, 6)
-    it.load(0)
-    assert it.loading == (6, 6), "a failed read is asked for again"
-    it.load(9)
-    assert [entry.position for entry in it.to_apply] == [6]
-    it.flush()
-    assert [entry.position for entry in it.apply()] == [6, 7, 8]
+    node = member(Disk(HardState(1, 2), list(entries(1, 6)), applied=2))
+    node.perform(node.replica.step(Append(2, 1, 1, 6, 1, entries(7, 8), 8), 0.0))
+    assert node.loading == (3, 6)
+    node.load(3)
+    assert node.loading is None
+    assert [entry.position for entry in node.apply()] == [3, 4, 5]
+    assert node.loading == (6, 6)
+    node.load(0)
+    assert node.loading == (6, 6), "a failed read is asked for again"
+    node.load(9)
+    assert [entry.position for entry in node.to_apply] == [6]
+    node.flush()
+    assert [entry.position for entry in node.apply()] == [6, 7, 8]
 
 
 def test_entries_passed_in_by_recovery_are_applied_without_a_disk_read() -> None:
-    it = Replica(
+    replica = Replica(
         replica=1,
         membership=THREE,
         timing=TIMING,
@@ -171,7 +171,7 @@ def test_entries_passed_in_by_recovery_are_applied_without_a_disk_read() -> None
         applied=2,
         now=0.0,
     )
-    effects = it.step(Append(2, 1, 1, 6, 1, (), 5), 0.0)
+    effects = replica.step(Append(2, 1, 1, 6, 1, (), 5), 0.0)
     assert effects.load is None
     assert effects.apply == entries(3, 5)
 
@@ -179,19 +179,19 @@ def test_entries_passed_in_by_recovery_are_applied_without_a_disk_read() -> None
 def test_memory_is_bounded_for_a_dead_peer() -> None:
     """Applied entries are evicted although replica 3 lacks them. The ten that fit stay in memory."""
     size = 100 + ENTRY_OVERHEAD
-    it = leading(memory_bytes=10 * size)
+    node = leading(memory_bytes=10 * size)
     for _ in range(40):
-        it.perform(it.replica.propose([bytes(100)], 1.0))
-        it.settle()
-        acknowledge(it, 2)
-        it.settle()
-    assert it.replica.applied == 41
-    made = it.replica.sending.append_for(3, 1 << 20)
+        node.perform(node.replica.propose([bytes(100)], 1.0))
+        node.settle()
+        acknowledge(node, 2)
+        node.settle()
+    assert node.replica.applied == 41
+    made = node.replica.sending.append_for(3, 1 << 20)
     assert isinstance(made, Fetch)
-    last = it.replica.last_position
-    it.replica.sending.fetched(3, ())
-    it.perform(it.replica.step(AppendReply(3, 1, 1, True, last - 10), 1.0))
-    made = it.replica.sending.append_for(3, 1 << 20)
+    last = node.replica.last_position
+    node.replica.sending.fetched(3, ())
+    node.perform(node.replica.step(AppendReply(3, 1, 1, True, last - 10), 1.0))
+    made = node.replica.sending.append_for(3, 1 << 20)
     assert isinstance(made, Append)
     assert len(made.entries) == 10
 
@@ -199,23 +199,23 @@ def test_memory_is_bounded_for_a_dead_peer() -> None:
 def test_lease_counts_the_leader_itself() -> None:
     """One of two peers is enough; the lease ends `lease` after the sending of its beat."""
     contact = FakeContact()
-    it = leading(contact=contact)
-    assert not it.replica.may_read(1.0)
+    node = leading(contact=contact)
+    assert not node.replica.may_read(1.0)
     contact.confirmed[3] = 1.0
-    assert it.replica.may_read(1.0 + TIMING.lease - 0.001)
-    assert not it.replica.may_read(1.0 + TIMING.lease)
+    assert node.replica.may_read(1.0 + TIMING.lease - 0.001)
+    assert not node.replica.may_read(1.0 + TIMING.lease)
     contact.confirmed[2] = 1.5
-    assert it.replica.may_read(1.0 + TIMING.lease)
+    assert node.replica.may_read(1.0 + TIMING.lease)
 
 
 def test_a_leader_steps_down_when_no_majority_answers() -> None:
     """It waits for one election timeout after the last confirmed heartbeat."""
     contact = FakeContact()
-    it = leading(contact=contact)
+    node = leading(contact=contact)
     contact.confirmed[3] = 2.0
-    assert it.replica.elections.check_quorum(2.0 + TIMING.election_min - 0.001) is NOTHING
-    assert it.replica.elections.check_quorum(2.0 + TIMING.election_min + 0.001).role_changed
-    assert (it.replica.role, it.replica.leader, it.replica.epoch) == ("follower", 0, 1)
+    assert node.replica.elections.check_quorum(2.0 + TIMING.election_min - 0.001) is NOTHING
+    assert node.replica.elections.check_quorum(2.0 + TIMING.election_min + 0.001).role_changed
+    assert (node.replica.role, node.replica.leader, node.replica.epoch) == ("follower", 0, 1)
     assert contact.told[-1] == (1, 0, False)
 
 
@@ -223,13 +223,13 @@ def test_a_vote_reports_the_time_left_on_the_old_lease() -> None:
     """The lease counts from the last heartbeat that the voter answered, or from its restart."""
     contact = FakeContact()
     contact.answered = 4.8
-    it = member(contact=contact)
-    effects = it.replica.step(VoteRequest(2, 1, 1, 0, 0), 5.0)
+    node = member(contact=contact)
+    effects = node.replica.step(VoteRequest(2, 1, 1, 0, 0), 5.0)
     (reply,) = effects.send_after_flush
     assert isinstance(reply, VoteReply)
     assert reply.lease_left == pytest.approx(4.8 + TIMING.lease - 5.0)
     assert effects.save == HardState(1, 2)
-    again = it.replica.step(VoteRequest(2, 1, 1, 0, 0), 5.0)
+    again = node.replica.step(VoteRequest(2, 1, 1, 0, 0), 5.0)
     assert again.send_after_flush == (reply,)
     restarted = Member(1, THREE, TIMING, now=5.0, restarted_at=4.9)
     (reply,) = restarted.replica.step(VoteRequest(2, 1, 1, 0, 0), 5.0).send_after_flush
@@ -240,49 +240,49 @@ def test_a_vote_reports_the_time_left_on_the_old_lease() -> None:
 def test_a_new_leader_waits_for_the_longest_old_lease() -> None:
     """The lease that the candidate itself granted counts, as well as those that the votes report."""
     contact = FakeContact()
-    it = member(contact=contact)
-    it.perform(it.replica.elections.start_election(5.0))
+    node = member(contact=contact)
+    node.perform(node.replica.elections.start_election(5.0))
     contact.answered = 4.9
-    it.perform(it.replica.step(VoteReply(2, 1, 1, True, pre=True), 5.0))
-    it.perform(it.replica.step(VoteReply(2, 1, 1, True, lease_left=0.1), 5.1))
-    assert it.replica.role == "leader"
-    assert it.replica.deadline() == pytest.approx(4.9 + TIMING.lease + TIMING.drift_margin)
+    node.perform(node.replica.step(VoteReply(2, 1, 1, True, pre=True), 5.0))
+    node.perform(node.replica.step(VoteReply(2, 1, 1, True, lease_left=0.1), 5.1))
+    assert node.replica.role == "leader"
+    assert node.replica.deadline() == pytest.approx(4.9 + TIMING.lease + TIMING.drift_margin)
 
 
 def test_a_hand_over_skips_the_pre_vote_for_one_epoch_only() -> None:
     """If the election that `HandOver` ordered fails, the retry is an ordinary one."""
-    it = member()
-    it.perform(it.replica.step(Append(2, 1, 3, 0, 0, (), 0), 0.0))
-    assert it.replica.step(HandOver(2, 1, 2), 0.0) is NOTHING, "an order of another epoch"
-    assert it.replica.step(HandOver(3, 1, 3), 0.0) is NOTHING, "an order of somebody else"
-    requests = it.replica.step(HandOver(2, 1, 3), 0.0).send_after_flush
+    node = member()
+    node.perform(node.replica.step(Append(2, 1, 3, 0, 0, (), 0), 0.0))
+    assert node.replica.step(HandOver(2, 1, 2), 0.0) is NOTHING, "an order of another epoch"
+    assert node.replica.step(HandOver(3, 1, 3), 0.0) is NOTHING, "an order of somebody else"
+    requests = node.replica.step(HandOver(2, 1, 3), 0.0).send_after_flush
     assert [(r.epoch, r.ordered, r.pre) for r in requests if isinstance(r, VoteRequest)] == [(4, True, False)] * 2
-    deadline = it.replica.deadline()
+    deadline = node.replica.deadline()
     assert deadline is not None
-    retry = it.replica.tick(deadline).send_at_once
+    retry = node.replica.tick(deadline).send_at_once
     assert [(r.epoch, r.ordered, r.pre) for r in retry if isinstance(r, VoteRequest)] == [(5, False, True)] * 2
 
 
 def test_a_leader_delays_a_hand_over_until_old_leases_have_expired() -> None:
     """Its successor would not wait for those leases."""
-    it = member()
-    it.perform(it.replica.elections.start_election(0.0))
-    it.perform(it.replica.step(VoteReply(2, 1, 1, True, pre=True), 0.0))
-    it.perform(it.replica.step(VoteReply(2, 1, 1, True, lease_left=0.5), 0.0))
-    acknowledge(it, 2)
-    it.sent()
-    it.perform(it.replica.elections.hand_over(2, 0.1))
-    assert not any(isinstance(message, HandOver) for message in it.sent())
-    it.perform(it.replica.tick(0.6))
-    assert [type(message) for message in it.sent()] == [HandOver]
-    assert not it.replica.may_write()
+    node = member()
+    node.perform(node.replica.elections.start_election(0.0))
+    node.perform(node.replica.step(VoteReply(2, 1, 1, True, pre=True), 0.0))
+    node.perform(node.replica.step(VoteReply(2, 1, 1, True, lease_left=0.5), 0.0))
+    acknowledge(node, 2)
+    node.sent()
+    node.perform(node.replica.elections.hand_over(2, 0.1))
+    assert not any(isinstance(message, HandOver) for message in node.sent())
+    node.perform(node.replica.tick(0.6))
+    assert [type(message) for message in node.sent()] == [HandOver]
+    assert not node.replica.may_write()
 
 
 def test_a_message_for_another_replica_is_ignored() -> None:
     """Replica ids are never reused."""
-    it = member()
-    assert it.replica.step(VoteRequest(2, 3, 5, 0, 0), 0.0) is NOTHING
-    assert it.replica.epoch == 0
+    node = member()
+    assert node.replica.step(VoteRequest(2, 3, 5, 0, 0), 0.0) is NOTHING
+    assert node.replica.epoch == 0
 
 
 def test_a_removed_replica_disturbs_no_leader() -> None:
@@ -290,9 +290,9 @@ def test_a_removed_replica_disturbs_no_leader() -> None:
 
     A replica without a leader answers, because the sender may be a voter in a membership that it does not know yet.
     """
-    it = leading()
-    epoch = it.replica.epoch
-    assert it.replica.step(VoteRequest(9, 1, epoch + 1, 99, epoch), 1.0) is NOTHING
+    node = leading()
+    epoch = node.replica.epoch
+    assert node.replica.step(VoteRequest(9, 1, epoch + 1, 99, epoch), 1.0) is NOTHING
     follower = member()
     follower.perform(follower.replica.step(Append(2, 1, 1, 0, 0, (), 0), 1.0))
     assert follower.replica.step(VoteRequest(9, 1, 2, 99, 1), 1.1) is NOTHING
@@ -304,10 +304,10 @@ def test_a_removed_replica_disturbs_no_leader() -> None:
 def test_idle_replicas_want_no_tick() -> None:
     """A serving leader and a follower with a leader have no deadline; one without a leader has."""
     assert leading().replica.deadline() is None
-    it = member()
-    assert it.replica.deadline() is not None
-    it.perform(it.replica.step(Append(2, 1, 1, 0, 0, (), 0), 0.0))
-    assert it.replica.deadline() is None
+    node = member()
+    assert node.replica.deadline() is not None
+    node.perform(node.replica.step(Append(2, 1, 1, 0, 0, (), 0), 0.0))
+    assert node.replica.deadline() is None
 
 
 MISUSES: list[tuple[Callable[[], Member], Callable[[Replica], object]]] = [
@@ -322,9 +322,9 @@ MISUSES: list[tuple[Callable[[], Member], Callable[[Replica], object]]] = [
 @pytest.mark.parametrize(("make", "misuse"), MISUSES)
 def test_misuse_raises_an_assertion_error(make: Callable[[], Member], misuse: Callable[[Replica], object]) -> None:
     """These calls can only come from a bug in the caller or in a peer, so they must stop the node."""
-    it = make()
+    node = make()
     with pytest.raises(AssertionError):
-        misuse(it.replica)
+        misuse(node.replica)
 
 
 def test_a_follower_that_hears_its_leader_again_cancels_its_election() -> None:
@@ -333,11 +333,11 @@ def test_a_follower_that_hears_its_leader_again_cancels_its_election() -> None:
     The Append may be a late one from a dead leader, and heartbeats report each silence only once.
     """
     contact = FakeContact()
-    one = member(contact=contact)
-    one.perform(one.replica.step(Append(2, 1, 1, 0, 0, entries(1, 1), 0), 0.0))
+    follower = member(contact=contact)
+    follower.perform(follower.replica.step(Append(2, 1, 1, 0, 0, entries(1, 1), 0), 0.0))
     contact.told.clear()
-    one.perform(one.replica.elections.start_election(10.0))
-    assert one.replica.deadline() is not None
-    one.perform(one.replica.step(Append(2, 1, 1, 1, 1, (), 0), 10.1))
-    assert one.replica.deadline() is None
+    follower.perform(follower.replica.elections.start_election(10.0))
+    assert follower.replica.deadline() is not None
+    follower.perform(follower.replica.step(Append(2, 1, 1, 1, 1, (), 0), 10.1))
+    assert follower.replica.deadline() is None
     assert contact.told == [(1, 2, False)]
