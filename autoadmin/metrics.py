@@ -51,7 +51,7 @@ class AutoAdminMetrics(Collector):
         yield _gauge(
             "nodes_failed",
             "Storage nodes and other members that have stopped because of their data.",
-            len(self._service.node_witness.failures),
+            len(self._service.node_attester.failures),
         )
         yield _gauge("nodes_live", "Storage nodes that report.", self._service.live_nodes)
         yield _gauge("routers_watching", "Routers that watch the catalog.", len(self._service.routers))

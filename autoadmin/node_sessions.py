@@ -12,7 +12,7 @@ from trizone.autoadmin.catalog_sender import CatalogSender
 from trizone.autoadmin.executor import Control
 from trizone.autoadmin.foreign_peers import ForeignPeers
 from trizone.autoadmin.levels import Levels
-from trizone.autoadmin.node_witness import NodeWitness
+from trizone.autoadmin.node_attester import NodeAttester
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.cluster.catalog.convert import node_from_wire
 from trizone.cluster.clients.admin import RESUME_WINDOW_S
@@ -37,9 +37,9 @@ class NodeSessions:
         foreign_peers: ForeignPeers,
         splits: SplitControl,
         tasks: Tasks,
-        witness: NodeWitness,
+        attester: NodeAttester,
     ) -> None:
-        self._witness = witness
+        self._attester = attester
         self._control = control
         self._adoption = adoption
         self._levels = levels
@@ -75,7 +75,7 @@ class NodeSessions:
         self._sessions[node] = stream
         pushing: asyncio.Task[None] | None = None
         try:
-            self._witness.heard(first)
+            self._attester.heard(first)
             await self._take_report(first)
             _log.info("storage node %s (%s) is here", first.node.name, first.node.zone, extra={"node": node})
             sender = CatalogSender(self._control, stream, *self._trusted_copy(first))
@@ -83,7 +83,7 @@ class NodeSessions:
             while (message := await stream.receive()) is not None:
                 await self._turns.take()
                 report = node_pb2.Report.FromString(message)
-                self._witness.heard(report)
+                self._attester.heard(report)
                 if await self._refuse_old_node(first, stream):
                     break
                 if (report.unchanged or report.partial) and node not in self._control.view.nodes:

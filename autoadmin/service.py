@@ -35,8 +35,8 @@ from trizone.autoadmin.foreign_peers import ForeignPeers
 from trizone.autoadmin.index_checks import IndexChecks
 from trizone.autoadmin.jobs import with_current_jobs
 from trizone.autoadmin.levels import Levels
+from trizone.autoadmin.node_attester import NodeAttester
 from trizone.autoadmin.node_sessions import NodeSessions
-from trizone.autoadmin.node_witness import NodeWitness
 from trizone.autoadmin.periodic import capacity_tasks, run_periodically
 from trizone.autoadmin.plans.planner import outgrown
 from trizone.autoadmin.plans.situation import SMALL_SHARE, Rules
@@ -137,9 +137,9 @@ class AutoAdmin:
         self._foreign_peers = foreign_peers = ForeignPeers(settings.cluster_id)
         tasks = self._member.tasks
         self._control.index_delay.verified = IndexChecks(self._control, transport, tasks).verified
-        self.node_witness = NodeWitness(self._control, self._member)
+        self.node_attester = NodeAttester(self._control, self._member)
         self._sessions = NodeSessions(
-            self._control, self._adoption, self._levels, foreign_peers, self.splits, tasks, self.node_witness
+            self._control, self._adoption, self._levels, foreign_peers, self.splits, tasks, self.node_attester
         )
         self._watches = CatalogWatches(self._control, self._levels, foreign_peers, tasks)
         self._streams: dict[Stream, None] = {}
@@ -314,7 +314,7 @@ class AutoAdmin:
             unary={
                 **faults.unary,
                 **{name: partial(self._changed, self._audit.around(name, each)) for name, each in of_leader.items()},
-                "Admin/RollCall": self.node_witness.answer,
+                "Admin/RollCall": self.node_attester.answer,
                 "Admin/Refresh": self._refresh,
                 "Admin/Status": self._status,
                 MEMBER_METHOD: self._gathering.answer,
@@ -377,6 +377,6 @@ class AutoAdmin:
             archive=self.archive.status(),
             loads=self.splits.loads(),
             key_problem=self.keys.problem,
-            node_failures=self.node_witness.failures,
+            node_failures=self.node_attester.failures,
             events=[*self._events.events, *self._audit.events()],
         ).SerializeToString()

@@ -19,7 +19,7 @@ from trizone.cluster.blocks.store_checks import VERIFY_METHOD
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.features import Feature
-from trizone.cluster.flush_counts import CONTRADICTED, FlushCounts, Witness
+from trizone.cluster.flush_counts import CONTRADICTED, Attester, FlushCounts
 from trizone.cluster.net.transport import Handlers, Server
 from trizone.cluster.requests.detours import RELAY_METHOD, REQUESTS_METHOD
 from trizone.cluster.requests.executor import Executor as RequestExecutor
@@ -169,9 +169,9 @@ class StorageNode:
         folder.open()
         self._random = Random(seams.random.below(1 << 62))
         self._loops: list[Callable[[], Coroutine[Any, Any, None]]] = [self._become_steady]
-        self._build_witness(recovered.flushes)
+        self._build_attester(recovered.flushes)
         parts = self._build_replication(folder)
-        self._loops.append(partial(run_roll_call, parts, self.witness))
+        self._loops.append(partial(run_roll_call, parts, self.attester))
         self._build_background(parts)
         self._build_reporting(parts)
         self._build_registry(parts)
@@ -198,7 +198,7 @@ class StorageNode:
             await self._close()
         except LogError as error:
             if isinstance(error, LogContradicted):  # a power cut would make it forget that those entries are committed
-                await self.witness.forbid_starts(CONTRADICTED)
+                await self.attester.forbid_starts(CONTRADICTED)
             with suppress(OSError):  # the stores are not the cause, so repeated starts must not discard them
                 stop_files.record_steady(self._seams.disk, self.settings.data)
             raise
@@ -210,7 +210,7 @@ class StorageNode:
         await self._stopping.wait()
         await self.elections.hand_over_all()
         await self.flusher.stop()
-        await self.witness.save()
+        await self.attester.save()
         self.tasks.cancel()
 
     async def _become_steady(self) -> None:
@@ -253,19 +253,19 @@ class StorageNode:
 
     # --- wiring: each step uses the parts of the steps before it, and adds its loops ---
 
-    def _build_witness(self, log_flushes: int) -> None:
+    def _build_attester(self, log_flushes: int) -> None:
         identity, seams, topology = self.identity, self._seams, self.topology
         run = identity.incarnation << RUN_BITS | seams.random.below(1 << RUN_BITS)
         executor = seams.log_executor if self.settings.ephemeral else seams.counts_executor or seams.executor
-        self.witness = Witness(identity.node, run, identity.counted(log_flushes), self._counts, executor)
+        self.attester = Attester(identity.node, run, identity.counted(log_flushes), self._counts, executor)
         peers_answer = topology.enabled(Feature.ROLL_CALL) or not topology.nodes  # the copy may be damaged too
-        self.witness.roll_call.is_waiting = peers_answer and identity.incarnation > 1 and not self.settings.ephemeral
+        self.attester.roll_call.is_waiting = peers_answer and identity.incarnation > 1 and not self.settings.ephemeral
 
     def _build_replication(self, folder: SnapshotFolder) -> NodeParts:
         clock, topology = self.clock, self._catalog.current
         self.replicas = replicas = ReplicaDirectory()
         self._opened.callback(replicas.close)
-        self.flusher = Flusher(self.log, self._seams.log_executor, clock, witness=self.witness)
+        self.flusher = Flusher(self.log, self._seams.log_executor, clock, attester=self.attester)
         reader = EntryReader(self.log, self._seams.executor)
         self.damaged_segments = DamagedSegments()
         fetcher = EntryFetcher(self.tasks, reader, self.damaged_segments)
@@ -279,7 +279,7 @@ class StorageNode:
             self.timing,
             self._random,
             lambda: topology().enabled(Feature.CONTROL_LANE),
-            self.witness,
+            self.attester,
         )
         self.load.peers_have_clients = self.peers.vitals.peers_have_clients
         self.hand_overs = HandOvers(clock, self.peers, topology, self.timing)
@@ -347,7 +347,7 @@ class StorageNode:
             self._seams.cpu,
             lambda: self.plain.is_gone,
             has_key_service=self._seams.ring is not None,
-            stamp=self.witness.roll_call.stamp,
+            flush_counts=self.attester.roll_call.flush_counts,
         )
         self.session = AdminSession(clock, self.reports, transport, settings.auto_admins, settings.report_interval)
         admin = AdminClient(transport, settings.auto_admins)

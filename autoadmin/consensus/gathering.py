@@ -69,7 +69,7 @@ class Gathering:
         if not record.group and (not member.peers or stored.catalog is not None):
             record = self._in_group(record, Join(self._new_group(), founding([record.replica])))
         record = msgspec.structs.replace(record, incarnation=record.incarnation + 1)
-        member.witness = member.new_witness(record)
+        member.attester = member.new_attester(record)
         await self._write(record)
         member.restored(stored.catalog)
         if member.record.group:
@@ -243,13 +243,13 @@ class Gathering:
                 group,
             )
         addressed = frame.group and frame.group == group and frame.to_replica == own
-        roll_call = member.witness.roll_call
-        # A stamp for another replica at this address says nothing about this one.
+        roll_call = member.attester.roll_call
+        # Flush counts (the field `stamp`) for another replica at this address say nothing about this one.
         counts = frame.to_replica in (0, own) and roll_call.hear(frame.from_replica, frame.stamp)
         counts = counts and frame.supported_level >= required
-        if addressed and counts and member.core is not None and member.witness.admits(member.core):
+        if addressed and counts and member.core is not None and member.attester.admits(member.core):
             await self._answer(frame, member.core, content)
-        content.stamp = roll_call.stamp(frame.from_replica)
+        content.stamp = roll_call.flush_counts(frame.from_replica)
         content.MergeFrom(members_pb2.Reply(**vars(self._identity())))
         return content.SerializeToString()
 
@@ -267,7 +267,7 @@ class Gathering:
     async def _step(self, frame: members_pb2.Frame, core: Replica, reply: members_pb2.Reply) -> None:
         member, message = self._member, message_of(frame)
         assert message is not None
-        member.witness.has_heard_votes |= is_binding_vote(message)
+        member.attester.has_heard_votes |= is_binding_vote(message)
         effects = core.step(message, member.clock.boottime())
         member.perform(effects)
         for answer in effects.send_at_once:

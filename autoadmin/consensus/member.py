@@ -21,13 +21,13 @@ from random import Random
 from typing import Any, Protocol
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.consensus.attester import MemberAttester
 from trizone.autoadmin.consensus.peers import MemberContact, Peer
 from trizone.autoadmin.consensus.proposals import PendingChanges
 from trizone.autoadmin.consensus.records import MemberRecord
 from trizone.autoadmin.consensus.replicated_log import ReplicatedLog
 from trizone.autoadmin.consensus.state import CONTRADICTED, StateError, StateStore, damaged
 from trizone.autoadmin.consensus.wire import PARTITION, change_from_wire, decode_change, encode_change
-from trizone.autoadmin.consensus.witness import MemberWitness
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature, too_old
 from trizone.cluster.net.transport import Transport
@@ -113,8 +113,8 @@ class AdminMember:
         self.tasks = Tasks()
         self._machine = machine
         self._settings = settings
-        self.new_witness = partial(MemberWitness, settings, store.counts, executor, random)
-        self.witness: MemberWitness
+        self.new_attester = partial(MemberAttester, settings, store.counts, executor, random)
+        self.attester: MemberAttester
         """Detects that this member's disk has lost flushed writes. Set once the member's record is loaded."""
         self._core_random = Random(random.below(1 << 62))
         self._applied = 0  # the position of the last entry that the machine has applied
@@ -167,7 +167,7 @@ class AdminMember:
         """Participate in the group until `stop`."""
         self.start_work(self.log.run(self._flushed, self._reload_after_write_error))
         self.start_work(self._run_deadlines())
-        self.witness.start(self.tasks, lambda: self.core)
+        self.attester.start(self.tasks, lambda: self.core)
         for peer in self.peers:
             self.start_work(peer.run())
 
@@ -182,7 +182,7 @@ class AdminMember:
             await asyncio.sleep(_HAND_OVER_POLL_INTERVAL_S)
             waited += _HAND_OVER_POLL_INTERVAL_S
         if self.core is not None:
-            await self.witness.save()
+            await self.attester.save()
         await self.tasks.stop()
 
     def _can_hand_over(self) -> bool:
@@ -221,7 +221,7 @@ class AdminMember:
             now=now,
             restarted_at=now if restarted and not is_sole_voter else NEVER,
             contact=self.contact,
-            doubt_seconds=self._settings.roll_call_seconds if self.witness.roll_call.is_waiting else 0.0,
+            doubt_seconds=self._settings.roll_call_seconds if self.attester.roll_call.is_waiting else 0.0,
         )
         if is_sole_voter:
             self.perform(self.core.elections.start_election(now))
@@ -249,7 +249,7 @@ class AdminMember:
                 break
             except (OSError, StateError):
                 _log.exception("the state cannot be read")
-        if self.record.flushes < self.witness.roll_call.flushes:
+        if self.record.flushes < self.attester.roll_call.flushes:
             raise damaged(self._settings.data, "it has lost its last writes")
         if self.record.applied > self._applied:
             self.restored(stored.catalog)
@@ -262,7 +262,7 @@ class AdminMember:
         """Perform the core's effects in order."""
         # Once the cluster has enabled the counting of flushes, it goes on for good.
         if self.record.flushes or self._machine.catalog.topology.enabled(Feature.ROLL_CALL):
-            self.log.witness = self.witness
+            self.log.attester = self.attester
         if effects.save is not None:
             self.log.save(effects.save)
         if effects.covered is not None:
@@ -290,9 +290,9 @@ class AdminMember:
         self._deadline_moved.set()
 
     def take(self, message: Message) -> None:
-        """Pass a peer's message that needs no answer to the core, unless the witness still holds this member back."""
-        if self.core is not None and self.witness.admits(self.core):
-            self.witness.has_heard_votes |= is_binding_vote(message)
+        """Pass a peer's message that needs no answer to the core, unless the roll call holds this member back."""
+        if self.core is not None and self.attester.admits(self.core):
+            self.attester.has_heard_votes |= is_binding_vote(message)
             self.perform(self.core.step(message, self.clock.boottime()))
 
     def _apply(self, entries: tuple[Entry, ...]) -> None:

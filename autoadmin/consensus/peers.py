@@ -12,8 +12,8 @@ from typing import Any, Protocol
 
 from google.protobuf.message import DecodeError
 
+from trizone.autoadmin.consensus.attester import MemberAttester
 from trizone.autoadmin.consensus.wire import PARTITION, answer_of, beat_to_wire, put_message
-from trizone.autoadmin.consensus.witness import MemberWitness
 from trizone.cluster.features import check_level
 from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.runtime.clock import Clock
@@ -39,7 +39,7 @@ class PeerHost(Protocol):
 
     clock: Clock
     transport: Transport
-    witness: MemberWitness
+    attester: MemberAttester
 
     @property
     def core(self) -> Replica | None:
@@ -144,8 +144,8 @@ class Peer:
 
     async def call(self, frame: members_pb2.Frame, timeout: float) -> members_pb2.Reply | None:  # noqa: ASYNC109
         """The reply, or None if there is none from the intended replica."""
-        roll_call = self._host.witness.roll_call
-        frame.stamp = roll_call.stamp(frame.to_replica)
+        roll_call = self._host.attester.roll_call
+        frame.stamp = roll_call.flush_counts(frame.to_replica)
         try:
             answer = await self._host.transport.call(self.address, METHOD, frame.SerializeToString(), timeout)
             reply = members_pb2.Reply.FromString(answer)

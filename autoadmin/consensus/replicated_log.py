@@ -21,7 +21,7 @@ import msgspec
 from trizone.autoadmin.catalog.changes import CatalogChange
 from trizone.autoadmin.consensus.records import MemberRecord, StateWrite, StoredState
 from trizone.autoadmin.consensus.state import StateError, StateStore
-from trizone.cluster.flush_counts import Witness
+from trizone.cluster.flush_counts import Attester
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.effects import Covered, HardState
 from trizone.replication.log import LogSummary
@@ -51,7 +51,7 @@ class ReplicatedLog:
         self._dirty = False
         self.writing = False
         self.flushes = 0
-        self.witness: Witness | None = None
+        self.attester: Attester | None = None
         """Flushes are counted once it is set."""
         self._callbacks: list[Callable[[bool], None]] = []
         self._wanted = asyncio.Event()
@@ -216,7 +216,7 @@ class ReplicatedLog:
         await self._flush(lambda _position, _epoch: None)
 
     async def _flush(self, flushed: Callable[[int, int], None]) -> None:
-        if self.witness is not None:
+        if self.attester is not None:
             self.record = msgspec.structs.replace(self.record, flushes=self.record.flushes + 1)
         write, last = self._next_write(), self.last_position
         epoch = self.epoch_at(last)
@@ -224,8 +224,8 @@ class ReplicatedLog:
         self._restarts = self._dirty = False
         self.writing = True
         try:
-            if self.witness is not None and self.witness.has_heard_votes:
-                await self.witness.save_votes()
+            if self.attester is not None and self.attester.has_heard_votes:
+                await self.attester.save_votes()
             await self._executor.run(partial(self._write_and_count, write))
         finally:
             self.writing = False
@@ -236,9 +236,9 @@ class ReplicatedLog:
 
     def _write_and_count(self, write: StateWrite) -> None:
         self._store.write(write)
-        if self.witness is not None:
-            self.witness.roll_call.flushes = write.member.flushes
-            self.witness.mark(write.member.flushes)
+        if self.attester is not None:
+            self.attester.roll_call.flushes = write.member.flushes
+            self.attester.mark(write.member.flushes)
 
     def _next_write(self) -> StateWrite:
         if self._covered is not None:

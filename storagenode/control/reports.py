@@ -72,9 +72,9 @@ class Reports:
         is_encrypted: Callable[[], bool],
         *,
         has_key_service: bool,
-        stamp: Callable[[], bytes],
+        flush_counts: Callable[[], bytes],
     ) -> None:
-        self._stamp = stamp
+        self._flush_counts = flush_counts  # for the roll call; the report's field for them is named `stamp`
         self._is_encrypted, self._has_key_service = is_encrypted, has_key_service
         self._cpu = cpu
         self.replicas = ReplicaReports(parts.clock, parts.replicas, propagation)
@@ -116,7 +116,7 @@ class Reports:
             heard_nodes=self._heard(),
             cpu_busy=cpu.busy,
             cpu_spare=cpu.spare,
-            stamp=self._stamp(),
+            stamp=self._flush_counts(),
         )
 
     def state(self) -> NodeState:
@@ -139,7 +139,7 @@ class Reports:
             heard_nodes=self._heard(),
             cpu_busy=cpu.busy,
             cpu_spare=cpu.spare,
-            stamp=self._stamp(),
+            stamp=self._flush_counts(),
             unchanged=True,
         )
 

@@ -41,7 +41,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     """Older releases write to stores without regard for their checkpoints. Their first step removes this field."""
 
     def counted(self, log_flushes: int) -> int:
-        """The node's count of flushes. An accepted loss lifts it above all that witnesses have heard."""
+        """The node's count of flushes. An accepted loss lifts it above all that attesters have heard."""
         return (self.accepted_losses << 48) + log_flushes
 
 

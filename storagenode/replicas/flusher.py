@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Protocol
 
-from trizone.cluster.flush_counts import Witness
+from trizone.cluster.flush_counts import Attester
 from trizone.cluster.monitoring.histogram import Histogram
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -41,7 +41,7 @@ class FlushListener(Protocol):
 class Flusher:
     """The one writer of the node's log. A failure ends `run` with the log's exception, which stops the node.
 
-    `witness` counts the flushes, so that a later loss of the log's end can be detected (`replication/roll_call.py`).
+    `attester` counts the flushes, so that a later loss of the log's end can be detected (`replication/roll_call.py`).
     """
 
     def __init__(
@@ -51,9 +51,9 @@ class Flusher:
         clock: Clock,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
         *,
-        witness: Witness,
+        attester: Attester,
     ) -> None:
-        self._witness = witness
+        self._attester = attester
         self._log = log
         self._executor = executor
         self._clock = clock
@@ -173,8 +173,8 @@ class Flusher:
         while left > 0:  # one batch, unless more waits than a batch may hold
             batch = self._log.take()
             self._started_at = began = self._clock.boottime()
-            if self._witness.has_heard_votes:
-                await asyncio.gather(self._write(batch), self._witness.save_votes())
+            if self._attester.has_heard_votes:
+                await asyncio.gather(self._write(batch), self._attester.save_votes())
             else:
                 await self._write(batch)
             self._log.written(batch)
@@ -210,9 +210,9 @@ class Flusher:
     def _write_and_count(self, batch: Batch) -> None:
         """Write and sync a batch, then record the new count of flushes. Runs on the executor's thread."""
         self._log.write(batch)
-        witness = self._witness
-        witness.roll_call.flushes += 1
-        witness.mark(witness.roll_call.flushes)
+        attester = self._attester
+        attester.roll_call.flushes += 1
+        attester.mark(attester.roll_call.flushes)
 
     async def _trim(self, floor: Callable[[], int]) -> None:
         segment = min(self._trim_before, floor())
@@ -238,7 +238,7 @@ class Flusher:
     async def _probe(self) -> None:
         self._is_probe_wanted = False
         self._probe_started_at = began = self._clock.boottime()
-        await self._executor.run(self._witness.probe)
+        await self._executor.run(self._attester.probe)
         self._probe_started_at = None
         self.probes += 1
         self.probe_s = self._clock.boottime() - began

@@ -303,7 +303,7 @@ class PeerLink:
         self._urgent_lane().push_vote(hosted.partition_id, message)
 
     def greet(self, *, wants_reply: bool) -> None:
-        """Send an empty frame for its stamp, which carries the counts of flushes (`replication/roll_call.py`)."""
+        """Send an empty frame for the flush counts in its field `stamp` (`replication/roll_call.py`)."""
         if (lane := self._urgent_lane()).is_open:
             frame = self.frame()
             if wants_reply:

@@ -7,10 +7,11 @@ stream of a link. Beats and votes take a separate *control lane* while large bat
 Catalog updates call `know`, `meet` and `forget`, and the replica registry calls `meet` and `opened`. The loop in
 `elections.py` calls `beat` and `overdue`. An *epoch* is a Raft term.
 
-Every frame names the *incarnations* of both nodes, which rise with each start. It also carries a *stamp*: the sender's
-count of log flushes, and the highest count that it has heard from the receiver. A node that hears of a higher count
-than its own has lost flushed data, and must not vote or acknowledge again. So after a start, it waits a while for its
-peers' stamps. This is the *roll call* (`replication/roll_call.py`); a frame with `roll_call` set asks for a stamp.
+Every frame names the *incarnations* of both nodes, which rise with each start. Its field `stamp` carries *flush
+counts*: how often the sender has flushed its log, and the highest count that it has heard from the receiver. A node
+that hears of a higher count than its own has lost flushed data, and must not vote or acknowledge again. So after a
+start, it waits a while for its peers' counts. This is the *roll call* (`replication/roll_call.py`); a frame with
+`roll_call` set asks for the counts.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from random import Random
 
 from trizone.cluster.catalog import convert
 from trizone.cluster.catalog.topology import NodePlace
-from trizone.cluster.flush_counts import Witness
+from trizone.cluster.flush_counts import Attester
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Stream, Transport
 from trizone.cluster.runtime.clock import Clock
@@ -94,7 +95,7 @@ class InboundBatch:
             self._frame.appended.appended.append(convert.append_reply_to_wire(partition, reply))
         self._replies_left -= 1
         if self._replies_left == 0:
-            self._frame.stamp = self._roll_call.stamp(self._frame.to_node)  # it must count the flush that just ended
+            self._frame.stamp = self._roll_call.flush_counts(self._frame.to_node)  # must include the flush just ended
             self._outbox.push(self._frame)
 
 
@@ -115,9 +116,9 @@ class Peers:
         timing: Timing,
         random: Random,
         has_control_lanes: Callable[[], bool],
-        witness: Witness,
+        attester: Attester,
     ) -> None:
-        self._witness, self._roll_call = witness, witness.roll_call
+        self._attester, self._roll_call = attester, attester.roll_call
         self._sent_flushes: dict[int, int] = {}  # the count of flushes in the last frame, by node
         self._greet_at = NEVER
         self.has_control_lanes = has_control_lanes
@@ -228,9 +229,9 @@ class Peers:
                 self._greet(link)
 
     def _greet(self, link: PeerLink) -> None:
-        """Send a stamp if the peer lacks this node's latest count of flushes, or has yet to answer the roll call.
+        """Send the flush counts if the peer lacks this node's latest one, or has yet to answer the roll call.
 
-        Two followers exchange no other frames, yet each should witness the other's flushes.
+        Two followers exchange no other frames, yet each should remember the other's flush count.
         """
         wants_reply = not self._roll_call.admits((link.node,))
         if wants_reply or self._sent_flushes.get(link.node) != self._roll_call.flushes:
@@ -259,15 +260,15 @@ class Peers:
             from_incarnation=self._identity.incarnation,
             to_incarnation=self._to_incarnations.get(to_node, 0),
             short_of_space=self.short_of_space,
-            stamp=self._roll_call.stamp(to_node),
+            stamp=self._roll_call.flush_counts(to_node),
         )
 
     def accepts(self, frame: replication_pb2.PeerFrame) -> bool:
         """Record what an incoming frame says about its sender, and return whether its content may be used.
 
-        It must be for this node's current incarnation (or 0, for any), and not from an old one of its sender. Its stamp
-        must not show that either node has lost data. For an accepted frame, this links to the sender, and records its
-        incarnation and whether it is short of space.
+        It must be for this node's current incarnation (or 0, for any), and not from an old one of its sender. Its flush
+        counts must not show that either node has lost data. For an accepted frame, this links to the sender, and
+        records its incarnation and whether it is short of space.
         """
         mine = self._identity
         if not (self._is_addressed(frame) and self._roll_call.hear(frame.from_node, frame.stamp)):
@@ -417,7 +418,7 @@ class Peers:
         """Deliver an election message, or drop it if the roll call does not admit the replica."""
         if self.admits(hosted):
             # After a real vote (not a pre-vote), the next flush also saves the peers' counts of flushes.
-            self._witness.has_heard_votes |= is_binding_vote(message)
+            self._attester.has_heard_votes |= is_binding_vote(message)
             hosted.step(message)
 
     def opened(self, hosted: HostedReplica) -> None:

@@ -106,7 +106,7 @@ class FlushCounts:
             self._file.write_at(0, data)
 
 
-class Witness:
+class Attester:
     """A process's roll call, with the work that keeps its counts durable. `executor` has one thread."""
 
     def __init__(self, owner: int, run: int, flushes: int, counts: FlushCounts, executor: BlockingExecutor) -> None:
@@ -152,7 +152,7 @@ class Witness:
         return self._evidence
 
     async def forbid_starts(self, count: int = FORGOTTEN) -> None:
-        """Make later starts on this disk fail, also if no witness is there then."""
+        """Make later starts on this disk fail, also if no attester is there then."""
         await self._executor.run(partial(self.mark, count))
         self._saved_flushes = count
         await self.save()

@@ -1,16 +1,16 @@
 """Detects that a process has lost data that it once flushed, such as after its disk was restored from a snapshot.
 
 Raft is unsafe if a voter forgets its votes or entries. So each process counts the flushes of its log, and its peers
-remember that count as *witnesses*. Every message carries a *stamp* with the sender's count, and with the highest count
-that the sender has heard from the receiver. A process that learns of a higher count than its own has lost data, and
-must never vote or acknowledge again. After a start it first waits for its peers' stamps: the *roll call*. A *run* is
-the life of a process from one start to its end.
+remember that count as its *attesters*. Every message carries *flush counts*: the sender's own, and the highest that the
+sender has heard from the receiver. (On the wire, their field keeps its released name `stamp`.) A process that learns of
+a higher count than its own has lost data, and must never vote or acknowledge again. After a start it first waits for
+its peers' counts: the *roll call*. A *run* is the life of a process from one start to its end.
 
 Invariants:
 - Only synced flushes are counted, so a crash or a power cut never proves a loss.
 - A start does not raise the count, and earlier runs are compared with the count at the start. So a loss stays provable
-  until the process has gone on without its witnesses, and has then restarted.
-- A witness relies on no message of a run that began behind what it has heard.
+  until the process has gone on without its attesters, and has then restarted.
+- An attester relies on no message of a run that began behind what it has heard.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ Heard: TypeAlias = tuple[int, int]
 
 RUN_BITS: Final = 32
 """A run's id is its incarnation, followed by this many random bits: a restored disk repeats incarnations."""
-_STAMP: Final = struct.Struct("<QQQQQ")
+_COUNTS: Final = struct.Struct("<QQQQQ")
 """The sender's run, its count at the start and its count now; then what it has `Heard` of the receiver."""
 _NOTHING: Final = (0, 0)
 
 
 class RollCall:
-    """One process's count, and what it witnesses of others. `on_loss` is called once, with the evidence."""
+    """One process's count, and what it has heard of others. `on_loss` is called once, with the evidence."""
 
     def __init__(self, run: int, flushes: int, heard: dict[int, Heard], on_loss: Callable[[str], None]) -> None:
         self.flushes = flushes
@@ -41,21 +41,21 @@ class RollCall:
         self.is_waiting = False
         """Whether `admits` requires the peers' answers. The host sets it for a while after a start."""
         self.has_forgotten = False
-        """Whether a stamp has proved that this process lost data."""
+        """Whether an attester has proved that this process lost data."""
         self._run = run
         self._at_start = flushes
         self._on_loss = on_loss
 
-    def stamp(self, peer: int = 0) -> bytes:
-        """Return the stamp for a message to this peer."""
-        return _STAMP.pack(self._run, self._at_start, self.flushes, *self.heard.get(peer, _NOTHING))
+    def flush_counts(self, peer: int = 0) -> bytes:
+        """Return the encoded flush counts for a message to this peer."""
+        return _COUNTS.pack(self._run, self._at_start, self.flushes, *self.heard.get(peer, _NOTHING))
 
-    def hear(self, peer: int, stamp: bytes) -> bool:
-        """Process a message's stamp, and return whether the message may be used. Older releases send no stamp."""
-        if len(stamp) < _STAMP.size:
+    def hear(self, peer: int, counts: bytes) -> bool:
+        """Process a message's flush counts, and return whether the message may be used. Older releases send none."""
+        if len(counts) < _COUNTS.size:
             self.answered.add(peer)
             return not self.has_forgotten
-        run, at_start, flushes, own_run, own_flushes = _STAMP.unpack_from(stamp)
+        run, at_start, flushes, own_run, own_flushes = _COUNTS.unpack_from(counts)
         self._compare(own_run, own_flushes)
         known_run, known = self.heard.get(peer, _NOTHING)
         if self.has_forgotten or (run != known_run and _began_behind(run, at_start, known_run, known)):
@@ -66,17 +66,17 @@ class RollCall:
             self.answered.add(peer)
         return True
 
-    def check(self, stamp: bytes) -> None:
-        """Check a witness's stamp for evidence of a loss here, without recording the witness's own count."""
-        if len(stamp) >= _STAMP.size:
-            self._compare(*_STAMP.unpack_from(stamp)[3:])
+    def check(self, counts: bytes) -> None:
+        """Check an attester's flush counts for evidence of a loss here, without recording the attester's own count."""
+        if len(counts) >= _COUNTS.size:
+            self._compare(*_COUNTS.unpack_from(counts)[3:])
 
     def admits(self, peers: Iterable[int]) -> bool:
         """Return whether this process may vote and acknowledge in a group with these other voters."""
         return not self.has_forgotten and (not self.is_waiting or self.answered.issuperset(peers))
 
     def _compare(self, run: int, flushes: int) -> None:
-        """Report a loss if a witness has heard this `run` and count from this process, and they are ahead of it."""
+        """Report a loss if an attester has heard this `run` and count from this process, and they are ahead of it."""
         is_lost = flushes > self.flushes if run == self._run else _began_behind(self._run, self._at_start, run, flushes)
         if is_lost and not self.has_forgotten:
             self.has_forgotten = True

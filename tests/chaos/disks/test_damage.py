@@ -76,7 +76,7 @@ async def trial(cluster, damage, role, third_lags):
     older = cluster.copy_of(ADMIN if role == ADMIN else victim)
     await cluster.put(range(240, 250), "c")
     if damage == OLDER_FOLDER:
-        await scrubbed(cluster, victim)  # witnesses hear of the flush meanwhile
+        await scrubbed(cluster, victim)  # attesters hear of the flush meanwhile
     cluster.kill(*[third] * third_lags)
     await cluster.put(range(200, 260), "d")
     await cluster.in_step(3 - third_lags)

@@ -96,7 +96,7 @@ def _no_counts():
     """As in the folder of an older release. A count of flushes would reveal the loss too."""
     with (
         patch.object(FlushCounts, "loss", lambda *_: ""),
-        patch.object(RollCall, "stamp", lambda *_: b""),
+        patch.object(RollCall, "flush_counts", lambda *_: b""),
         _no_roll_call(),
     ):
         yield

@@ -18,8 +18,8 @@ from tests.simulation.scenarios.forgetting import SAVED_SECONDS, Case, case_of, 
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
 from trizone.autoadmin.catalog.membership import with_draining
-from trizone.autoadmin.consensus.witness import MemberWitness
-from trizone.cluster.flush_counts import FlushCounts, Witness
+from trizone.autoadmin.consensus.attester import MemberAttester
+from trizone.cluster.flush_counts import Attester, FlushCounts
 from trizone.cluster.runtime.executor import InlineExecutor
 from trizone.cluster.runtime.files import read_file
 from trizone.replication.election import Doubt
@@ -93,7 +93,7 @@ def test_an_endless_wait_ends_for_a_replaced_node_whose_record_has_changed_since
             await world.cluster.auto_admin.service._control.change(partial(with_draining, node=old, draining=draining))
         waiting.start()
         assert await world.cluster.until(lambda: waiting.hosted_all(), 5)
-        roll_call = waiting.node.witness.roll_call
+        roll_call = waiting.node.attester.roll_call
         assert await world.cluster.until(lambda: old in roll_call.answered, 10)
         await asyncio.sleep(20)
         assert await world.put(40)
@@ -123,7 +123,7 @@ def test_after_a_crash_of_all_only_an_absent_zone_delays_the_service(power_lost,
     assert seconds[1] - seconds[0] <= (5 if absent else 0.5)
 
 
-def test_a_restarted_follower_acknowledges_nothing_while_a_witness_is_absent_and_says_so():
+def test_a_restarted_follower_acknowledges_nothing_while_an_attester_is_absent_and_says_so():
     async def story(world):
         await world.start()
         restarted, absent = (node for node in world.cluster.nodes if node.name != leader(world))
@@ -153,7 +153,7 @@ def test_an_older_disk_in_a_healthy_cluster_stops_its_node_for_good(starts, writ
         await world.settle()
         await victim.crash()
         roll_back(victim, older)
-        for _ in ("with witnesses", "without"):
+        for _ in ("with attesters", "without"):
             victim.start()
             assert await world.cluster.until(lambda: victim.down, 3)
             await asyncio.gather(*(member.crash(power_lost=True) for member in world.cluster.members))
@@ -242,17 +242,17 @@ def test_a_new_leader_has_saved_the_count_of_its_voter():
 
 
 async def test_a_periodic_or_failed_save_does_not_release_a_flush_from_saving():
-    witness = Witness(1, 1, 0, counts := FlushCounts(), InlineExecutor())
-    witness.roll_call.heard[2], witness.has_heard_votes = (1, 5), True
+    attester = Attester(1, 1, 0, counts := FlushCounts(), InlineExecutor())
+    attester.roll_call.heard[2], attester.has_heard_votes = (1, 5), True
     with patch.object(counts, "save", side_effect=OSError):
-        await witness.save_votes()
-    await witness.save()
-    assert witness.has_heard_votes
-    await witness.save_votes()
-    assert not witness.has_heard_votes
+        await attester.save_votes()
+    await attester.save()
+    assert attester.has_heard_votes
+    await attester.save_votes()
+    assert not attester.has_heard_votes
 
 
-def test_a_restarted_member_acknowledges_nothing_while_a_witness_is_absent():
+def test_a_restarted_member_acknowledges_nothing_while_an_attester_is_absent():
     async def story():
         world = AutoAdmins(11)
         await world.start()
@@ -268,8 +268,8 @@ def test_a_restarted_member_acknowledges_nothing_while_a_witness_is_absent():
     run_virtual(story())
 
 
-@pytest.mark.parametrize("is_witnessed", [True, False])
-def test_a_member_of_auto_admin_with_an_older_state_costs_no_table(is_witnessed):
+@pytest.mark.parametrize("is_attested", [True, False])
+def test_a_member_of_auto_admin_with_an_older_state_costs_no_table(is_attested):
     async def story():
         world = AutoAdmins(8)
         await world.start()
@@ -277,7 +277,7 @@ def test_a_member_of_auto_admin_with_an_older_state_costs_no_table(is_witnessed)
         holder = world.leader()
         victim, third = (member for member in world.cluster.auto_admins if member is not holder)
         older = deepcopy(victim._state)
-        if is_witnessed:
+        if is_attested:
             await world.create()
             await asyncio.sleep(SAVED_SECONDS)
         await third.crash()
@@ -286,8 +286,8 @@ def test_a_member_of_auto_admin_with_an_older_state_costs_no_table(is_witnessed)
         victim._state = older
         victim.start()
         third.start()
-        assert not await world.cluster.until(world.leader, 10 if is_witnessed else 3)
-        assert ("move the folder" in str(victim.service._member.tasks.error)) is is_witnessed
+        assert not await world.cluster.until(world.leader, 10 if is_attested else 3)
+        assert ("move the folder" in str(victim.service._member.tasks.error)) is is_attested
         holder.start()
         await world.until(world.leader)
         world.check()
@@ -312,7 +312,7 @@ def test_a_member_that_reloads_an_older_state_after_a_failed_write_stops():
     run_virtual(story())
 
 
-def test_the_remedy_after_a_members_unwitnessed_rollback_keeps_every_table(monkeypatch):
+def test_the_remedy_after_a_members_unattested_rollback_keeps_every_table(monkeypatch):
     monkeypatch.setattr("trizone.autoadmin.consensus.replicated_log.SAVE_ENTRIES", 1)  # a restart knows its commits
 
     async def story():
@@ -357,21 +357,21 @@ def test_the_remedy_after_a_members_unwitnessed_rollback_keeps_every_table(monke
             RollCall,
             "admits",
             True,
-            test_a_restarted_follower_acknowledges_nothing_while_a_witness_is_absent_and_says_so,
+            test_a_restarted_follower_acknowledges_nothing_while_an_attester_is_absent_and_says_so,
             (),
         ),
         (RollCall, "_compare", None, test_a_member_of_auto_admin_with_an_older_state_costs_no_table, (True,)),
         (Doubt, "holds", False, test_a_member_of_auto_admin_with_an_older_state_costs_no_table, (False,)),
-        (MemberWitness, "admits", True, test_a_restarted_member_acknowledges_nothing_while_a_witness_is_absent, ()),
+        (MemberAttester, "admits", True, test_a_restarted_member_acknowledges_nothing_while_an_attester_is_absent, ()),
         (peers, "is_binding_vote", False, test_a_new_leader_has_saved_the_count_of_its_voter, ()),
     ],
 )
-def test_a_broken_wait_or_witness_is_found(owner, method, result, test, arguments):
+def test_a_broken_wait_or_attester_is_found(owner, method, result, test, arguments):
     with patch.object(owner, method, lambda *_: result), pytest.raises(AssertionError):
         test(*arguments)
 
 
-def test_a_node_with_a_damaged_id_does_not_escape_its_witnesses():
+def test_a_node_with_a_damaged_id_does_not_escape_its_attesters():
     async def story(world):
         await world.start()
         victim = world.node(follower(world))

@@ -13,7 +13,7 @@ from tests.support.samples.autoadmin import CLUSTER
 from trizone.autoadmin.consensus import peers as module
 from trizone.autoadmin.consensus.peers import METHOD, Peer, PeerHost
 from trizone.autoadmin.consensus.wire import put_answer
-from trizone.cluster.flush_counts import FlushCounts, Witness
+from trizone.cluster.flush_counts import Attester, FlushCounts
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
 from trizone.cluster.net.transport import Handlers
 from trizone.cluster.wire import members_pb2
@@ -58,7 +58,7 @@ class World:
         network = MemoryNetwork()
         self.clock = ManualClock()
         self.transport = MemoryTransport(network)
-        self.witness = Witness(1, 1, 0, FlushCounts(), None)
+        self.attester = Attester(1, 1, 0, FlushCounts(), None)
         self.fake = FakeCore()
         self.core = cast(Replica, self.fake)
         self.readable: list[tuple[Entry, ...]] = []

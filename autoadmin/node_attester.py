@@ -1,4 +1,4 @@
-"""Auto-admin as a witness in the storage nodes' roll call. It also keeps the reasons why processes have stopped."""
+"""Auto-admin as an attester in the storage nodes' roll call. It also remembers why processes have stopped."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from trizone.cluster.wire import node_pb2
 FAILURE_CHARACTERS_MAX: Final = 2000
 
 
-class NodeWitness:
+class NodeAttester:
     """Every member answers, with what it has heard while it led. The reasons are only in memory."""
 
     def __init__(self, control: Control, member: AdminMember) -> None:
@@ -30,7 +30,7 @@ class NodeWitness:
 
     def heard(self, report: node_pb2.Report) -> None:
         """Take the count of flushes from a report."""
-        if self._member.witness.roll_call.hear(report.node.node, report.stamp):
+        if self._member.attester.roll_call.hear(report.node.node, report.stamp):
             self._failures.pop(report.node.node, None)
 
     async def answer(self, message: bytes) -> bytes:
@@ -46,7 +46,7 @@ class NodeWitness:
         elif failure:
             named = (place.id for place in nodes.values() if place.name == request.name)
             self._failures |= dict.fromkeys(named, failure)
-        reply = node_pb2.RollCall(stamp=self._member.witness.roll_call.stamp(request.node))
+        reply = node_pb2.RollCall(stamp=self._member.attester.roll_call.flush_counts(request.node))
         if request.is_waiting and self._control.serving:
             reply.replaced.extend(self._control.situation().health.successors)
         return reply.SerializeToString()

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from trizone.autoadmin.consensus.records import MemberRecord
 from trizone.autoadmin.consensus.state import damaged
-from trizone.cluster.flush_counts import FlushCounts, Witness
+from trizone.cluster.flush_counts import Attester, FlushCounts
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
@@ -16,7 +16,7 @@ from trizone.replication.replica import Replica
 from trizone.replication.roll_call import RUN_BITS
 
 
-class MemberWitness(Witness):
+class MemberAttester(Attester):
     """Stops a member that has forgotten flushes, and holds a restarted one back until the others have answered."""
 
     def __init__(
