@@ -1,4 +1,8 @@
-"""A member's part in the roll call (`trizone.replication.roll_call`)."""
+"""Runs the roll call of a member of auto-admin: the check, after a start, that it still has all that it once flushed.
+
+Each member counts its flushes, and the others remember that count as its *attesters*. A member that hears of a higher
+count than its own has lost data, and stops. `trizone/replication/roll_call.py` has the rules.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +31,14 @@ class MemberAttester(Attester):
         random: RandomSource,
         record: MemberRecord,
     ) -> None:
-        """`record` is that of this start. Raises StateError if the state has lost its last flushes.
+        """Begin the roll call with `record`, the member's state at this start. Raises StateError if that lacks flushes.
 
-        A lone member has promised nothing to others, and takes a newer catalog from the storage nodes.
+        A lone member is not checked: it has promised nothing to others, and takes a newer catalog from the nodes.
         """
-        if settings.others and (evidence := counts.loss(record.replica, record.flushes)):
-            raise damaged(settings.data, evidence)
+        if settings.others:
+            evidence = counts.loss(record.replica, record.flushes)
+            if evidence:
+                raise damaged(settings.data, evidence)
         run = record.incarnation << RUN_BITS | random.below(1 << RUN_BITS)
         super().__init__(record.replica, run, record.flushes, counts, executor)
         self.roll_call.is_waiting = record.incarnation > 1 and not settings.ephemeral
@@ -44,14 +50,18 @@ class MemberAttester(Attester):
             tasks.essential(work)
 
     def admits(self, core: Replica) -> bool:
-        """Whether the replica may take messages."""
+        """Return whether the replica may take messages: no loss is proved, and it waits for no voter's answer."""
         return self.roll_call.admits(core.voters - {core.replica})
 
     async def _end_wait(self, core: Callable[[], Replica | None]) -> None:
+        """Stop waiting for the other members' answers after `roll_call_seconds`."""
         await asyncio.sleep(self._settings.roll_call_seconds)
-        if (replica := core()) is not None and not self.admits(replica):
-            replica.doubt.end()
+        replica = core()
+        if replica is not None and not self.admits(replica):
+            replica.doubt.end()  # or its vote would count only if the absent member agreed
         self.roll_call.is_waiting = False
 
     async def _stop_after_loss(self) -> None:
-        raise damaged(self._settings.data, await self.loss())
+        """Wait until a loss is proved, and then raise StateError, which stops the member."""
+        evidence = await self.loss()
+        raise damaged(self._settings.data, evidence)

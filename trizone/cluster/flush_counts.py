@@ -1,4 +1,8 @@
-"""Keeps a process's own count of flushes, and those that it has heard of others (`replication.roll_call`).
+"""Stores in a file how often a process has flushed its log, and the flush counts that it has heard from its peers.
+
+Storage nodes and auto-admin's members compare these counts in the *roll call* (`trizone/replication/roll_call.py`), to
+detect a log that has lost flushed data. Each is an *attester* for the others: it remembers their counts. A *run* is the
+life of a process from one start to its end.
 
 The file is a list of 32-byte records: id u64, run u64, count u64, 4 zero bytes, CRC-32. The first is the process's own.
 Records are overwritten in place. None crosses a sector, and a damaged one is ignored.
@@ -34,28 +38,37 @@ _RECORD_BYTES: Final = _FIELDS.size + 4
 
 
 class FlushCounts:
-    """All calls block. `mark` may run during another thread's `save`. Without a disk, it all stays in memory."""
+    """The file of flush counts. Without a disk, they stay in memory.
+
+    `owner` is the id of the node or member that wrote it, and `heard` has the saved counts of its peers, by id. All
+    calls block. `mark` may run during another thread's `save`.
+    """
 
     def __init__(self, disk: Disk | None = None, folder: str = "") -> None:
         """Read the file. Raises OSError."""
         self.heard: dict[int, Heard] = {}
-        self.owner = self._flushes = 0
-        self._disk, self._folder = disk, folder
+        self.owner = 0
+        self._flushes = 0
+        self._disk = disk
+        self._folder = folder
         self._file: File | None = None
-        self._is_listed = False
+        self._is_listed = False  # whether the file's directory entry is synced
         self._writing = nullcontext() if disk is None else threading.Lock()
-        content = b"" if disk is None else read_file(disk, f"{folder}/{FILE_NAME}") or b""
+        if disk is None:
+            return
+        content = read_file(disk, f"{folder}/{FILE_NAME}") or b""
         for offset in range(0, len(content) - _RECORD_BYTES + 1, _RECORD_BYTES):
             id_, run, flushes = _FIELDS.unpack_from(content, offset)
-            if not content.startswith(_record(id_, run, flushes), offset):
+            if not content.startswith(_record(id_, run, flushes), offset):  # it fails its checksum
                 continue
             if offset:
                 self.heard.setdefault(id_, (run, flushes))
             else:
-                self.owner, self._flushes = id_, flushes
+                self.owner = id_
+                self._flushes = flushes
 
     def loss(self, owner: int, flushes: int) -> str:
-        """The evidence that a log with this count has lost its end; empty if there is none."""
+        """Return the evidence that a log with this count has lost its end; empty if there is none."""
         if owner != self.owner or flushes >= self._flushes:
             return ""
         if self._flushes >= CONTRADICTED:
@@ -68,18 +81,20 @@ class FlushCounts:
         return self._flushes == CONTRADICTED
 
     def mark(self, owner: int, flushes: int) -> None:
-        """Raise the own count, without a sync. It is only evidence, so an error stops nothing."""
+        """Write a higher own count, without a sync. It is only evidence, so an error stops nothing."""
         with self._writing, suppress(OSError):
             if owner != self.owner or flushes > self._flushes:
-                self.owner, self._flushes = owner, flushes
+                self.owner = owner
+                self._flushes = flushes
                 self._write(_record(owner, 0, flushes))
 
     def save(self, heard: dict[int, Heard]) -> None:
-        """Make the own count and these durable. Raises OSError."""
+        """Make the own count and the peers' counts in `heard` durable. Raises OSError."""
         others = b"".join(_record(id_, *each) for id_, each in heard.items())
         with self._writing:
             self._write(_record(self.owner, 0, self._flushes) + others)
-        if (file := self._file) is not None and self._disk is not None:
+        file = self._file
+        if file is not None and self._disk is not None:
             file.sync()
             if not self._is_listed:
                 self._disk.sync_directory(self._folder)
@@ -112,9 +127,9 @@ class Attester:
     def __init__(self, owner: int, run: int, flushes: int, counts: FlushCounts, executor: BlockingExecutor) -> None:
         self.roll_call = RollCall(run, flushes, dict(counts.heard), self._lost)
         self.has_heard_votes = False
-        """Then the counts are saved with the next flush, which may rest on a vote that its sender could forget."""
+        """Whether the next flush must save the counts, because it may rest on a vote that its sender could forget."""
         self.mark = partial(counts.mark, owner)
-        """Call it on the log's thread after each flush."""
+        """Writes the own count. Call it on the log's thread after each flush."""
         self.probe = counts.probe
         self._counts = counts
         self._executor = executor
@@ -124,7 +139,8 @@ class Attester:
 
     async def save(self) -> bool:
         """Save the counts, if any has changed. Returns False after an error; the next call tries again."""
-        flushes, heard = self.roll_call.flushes, self.roll_call.heard
+        flushes = self.roll_call.flushes
+        heard = self.roll_call.heard
         if flushes != self._saved_flushes or heard != self._counts.heard:
             try:
                 await self._executor.run(partial(self._counts.save, dict(heard)))

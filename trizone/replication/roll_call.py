@@ -23,7 +23,7 @@ Heard: TypeAlias = tuple[int, int]
 """A peer's run, and its highest count of flushes."""
 
 RUN_BITS: Final = 32
-"""A run's id is its incarnation, followed by this many random bits: a restored disk repeats incarnations."""
+"""A run's id is its incarnation (its start's number) and this many random bits: a restored disk repeats the number."""
 _COUNTS: Final = struct.Struct("<QQQQQ")
 """The sender's run, its count at the start and its count now; then what it has `Heard` of the receiver."""
 _NOTHING: Final = (0, 0)
@@ -69,7 +69,8 @@ class RollCall:
     def check(self, counts: bytes) -> None:
         """Check an attester's flush counts for evidence of a loss here, without recording the attester's own count."""
         if len(counts) >= _COUNTS.size:
-            self._compare(*_COUNTS.unpack_from(counts)[3:])
+            _, _, _, own_run, own_flushes = _COUNTS.unpack_from(counts)
+            self._compare(own_run, own_flushes)
 
     def admits(self, peers: Iterable[int]) -> bool:
         """Return whether this process may vote and acknowledge in a group with these other voters."""

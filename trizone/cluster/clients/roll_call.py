@@ -1,4 +1,8 @@
-"""The call by which a process asks auto-admin's members what they have heard of it, or tells them why it stops."""
+"""Names the call Admin/RollCall, and uses it to tell auto-admin's members why a process stops.
+
+A restarted storage node makes the same call to learn whether its log has lost data
+(`storagenode/replicas/roll_call.py`). `autoadmin/node_attester.py` answers both.
+"""
 
 from __future__ import annotations
 
