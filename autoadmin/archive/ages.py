@@ -1,4 +1,8 @@
-"""Dates what the archive retires, and judges its age, so that no wrong time cuts a grace period short."""
+"""Decides when the archive's retired objects are old enough to delete, even if a clock is or was wrong.
+
+An object that is no longer needed is *retired*: the archive records the time, and keeps it for a grace period. No wrong
+clock may cut that short. The *agreed time* is the time of day on which the zones agree; without it, a clock guesses.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ def latest_possible_ms(clock: Clock) -> int:
 
 
 class Ages:
-    """Judges stored times. One from the future ages on the boot clock, from when it was first seen."""
+    """Measures the age of stored times. A time in the future ages on the boot clock, from when it was first seen."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -28,6 +32,8 @@ class Ages:
         if not may_delete_by_age(self._clock):
             return False
         now = self._clock.boottime()
-        if (age_s := self._clock.wall() - time_ms / 1000) < 0:
+        age_s = self._clock.wall() - time_ms / 1000
+        if age_s < 0:
             self._seen_at.setdefault(time_ms, now)
-        return max(age_s, now - self._seen_at.get(time_ms, now)) >= lifetime_s
+        seen_for_s = now - self._seen_at.get(time_ms, now)
+        return max(age_s, seen_for_s) >= lifetime_s

@@ -1,4 +1,12 @@
-"""The archiver of one term of leadership: keeps a task for each table that needs one, and the copy of the catalog."""
+"""Runs the archive for one term of auto-admin's leadership: a task for each table, and a copy of the catalog.
+
+The archive holds backups and recovery windows. A cluster writes one folder in it, its *history*, whose name is the
+*root*. Each new leader first takes a *claim* on that folder (claim.py). If the folder shows that the cluster was rolled
+back or copied, the claim has a *divergence*, and the cluster *forks*: it goes on in a new folder, whose *parents* are
+the former ones. Until it has copied what it needs from them, it *pins* them, so that nothing expires there (pins.py).
+
+service.py creates the `Archiver`, and table_archiver.py does the work for each table.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +49,10 @@ from trizone.cluster.timekeeping.waits import until_checked
 
 TICK_S: Final = 1.0
 IDLE_CHECK_S: Final = 10.0
+"""How often the claim and the pins are read again while nothing is written."""
 REPORTS_S: Final = 0.1
+"""The pause while a fork waits for the storage nodes' reports."""
+TABLE_ID_DIGITS_MAX: Final = 18
 REPORTED_S: Final = 86_400.0
 """How long a fork or a failed job counts as a problem."""
 
@@ -49,7 +60,10 @@ _log = logging.getLogger(__name__)
 
 
 class Archiver:
-    """It touches neither the store nor the catalog until a table needs the archive."""
+    """The supervisor of one term's archiving. `tables` has the running table archivers, by table id.
+
+    It touches neither the store nor the catalog until a table needs the archive.
+    """
 
     def __init__(self, store: ObjectStore, context: ArchiverContext, random: RandomSource) -> None:
         self._store = store
@@ -59,14 +73,14 @@ class Archiver:
         self._is_claimed = False
         self._named_parents: dict[str, ArchivedPeriod] | None = None
         """The backups for which the archive's copy of the catalog names a parent. None until a copy was seen."""
-        self._new_root = ""
+        self._new_root = ""  # the folder's name if the catalog has none yet; the same in every attempt
         self._needs: dict[int, Needs] = {}
-        self._copied_at = (0, 0)
+        self._copied_at = (0, 0)  # the catalog's epoch and version when it was last compared with `_copy`
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._stacks: StackArchiver | None = None
         self._stack_tasks: list[asyncio.Task[None]] = []
         self._woken = asyncio.Event()
-        self._copy: CatalogCopy | None = None
+        self._copy: CatalogCopy | None = None  # the last one written under this claim
         self._supervised = Tasks()
         self._problem = ""
         self._logged_pins: set[str] = set()
@@ -89,6 +103,7 @@ class Archiver:
             await self._supervised.stop()
 
     async def _attempt(self) -> None:
+        """Run one step, and fork if the claim has diverged. Record an error as the current problem."""
         try:
             if self._context.needs() or ROOTS.get(self._context.control.topology.records, OWN):
                 with contextlib.suppress(DivergedError):
@@ -105,23 +120,29 @@ class Archiver:
             await asyncio.sleep(TICK_S)
 
     async def _step(self) -> None:
-        context, claim, stored = self._context, self._claim, list[int]()
+        """Claim the folder if necessary, start the missing tasks, and update the pins and the copy of the catalog."""
+        context = self._context
+        claim = self._claim
+        stored: list[int] = []
         has_histories = context.control.topology.enabled(Feature.ARCHIVE_HISTORIES)
-        if claim is None or not (claim.divergence or (self._is_claimed and claim.has_histories == has_histories)):
+        is_current = claim is not None and self._is_claimed and claim.has_histories == has_histories
+        if claim is None or not (is_current or claim.divergence):
             claim, stored = await self._take_claim()
         if claim.divergence:
             return
         context.look_at_space()
         for table in [table for table, task in self._tasks.items() if task.done()]:
             del self._tasks[table], self.tables[table]
-        needs, before = context.needs(), self._needs
+        needs = context.needs()
+        before = self._needs
         self._needs = needs
         for table in sorted({*needs, *stored} - self.tables.keys()):
             self.tables[table] = TableArchiver(table, claim, context)
             self._tasks[table] = self._supervised.restarting("table_archiver", self.tables[table].run)
-        for table, archiver in self.tables.items() if needs is not before else ():
-            if needs.get(table) != before.get(table):
-                archiver.wake()
+        if needs is not before:
+            for table, archiver in self.tables.items():
+                if needs.get(table) != before.get(table):
+                    archiver.wake()
         await claim.check(within_s=IDLE_CHECK_S)
         if self._stacks is None and context.control.topology.internal_table(STACKS) is not None:
             await self._follow_stacks(claim)
@@ -129,12 +150,14 @@ class Archiver:
         await self._keep_catalog_and_pins(claim)
 
     async def _follow_stacks(self, claim: FolderClaim) -> None:
+        """Start the task that archives CloudFormation stacks."""
         stacks = StackArchiver(claim, self._context, lambda: self._copy.stacks if self._copy else None)
         await stacks.load()
-        self._stacks, self._stack_tasks = stacks, [self._supervised.restarting("stack_archiver", stacks.run)]
+        self._stacks = stacks
+        self._stack_tasks = [self._supervised.restarting("stack_archiver", stacks.run)]
 
     async def _keep_catalog_and_pins(self, claim: FolderClaim) -> None:
-        """A restore without this cluster reads the copy of the catalog, so the parents are needed until it is new."""
+        """Hold or release the pins on the parents. Then update the copy of the catalog, even if that has failed."""
         self._log_pins()
         try:
             if claim.fork is not None and await self._needs_pin(claim.root, claim.fork.parents):
@@ -148,6 +171,10 @@ class Archiver:
         await self._copy_catalog(claim)
 
     async def _needs_pin(self, root: str, parents: tuple[str, ...]) -> bool:
+        """Return whether a job, a table or the archive's copy of the catalog still needs a parent's folder.
+
+        A restore without this cluster reads that copy, so a parent is needed until the copy has the backups' new place.
+        """
         if self._is_read(parents) or any(each.needs_pin for each in self.tables.values()):
             return True
         if self._named_parents is None:
@@ -166,14 +193,15 @@ class Archiver:
         self._logged_pins = reports
 
     def _is_read(self, roots: tuple[str, ...]) -> bool:
-        """A job stays with the folder that its source had when it began."""
+        """Return whether a running job reads one of these folders. A job stays with the folder in which it began."""
         jobs = JOBS.all(self._context.control.topology.records).values()
         sources = (job.details(ReadingJob).archived for job in jobs if job.running)
         return any(source and source.root in roots for source in sources)
 
     async def _take_claim(self) -> tuple[FolderClaim, list[int]]:
-        """Also returns the tables that have a manifest."""
-        context, topology = self._context, self._context.control.topology
+        """Stop all tasks and claim the folder. Return the claim, and the ids of the tables that have a manifest."""
+        context = self._context
+        topology = context.control.topology
         await self._stop_tables()
         self._new_root = self._new_root or new_root_name(topology.cluster_id, self._random.bytes(4))
         root = ROOTS.get(topology.records, OWN) or ArchiveRoot(self._new_root)
@@ -182,20 +210,33 @@ class Archiver:
         await inherit_cluster_backups(claim, context.control.topology)
         prefix = f"{names.root_prefix(claim.root)}manifests/"
         folders = {each.key.removeprefix(prefix).partition("/")[0] async for each in self._store.list(prefix)}
-        self._is_claimed, self._copy = True, None
-        return claim, [int(name) for name in folders if name.isascii() and name.isdecimal() and len(name) < 19]
+        self._is_claimed = True
+        self._copy = None
+        numbers = [name for name in folders if name.isascii() and name.isdecimal()]
+        return claim, [int(name) for name in numbers if len(name) <= TABLE_ID_DIGITS_MAX]
 
     async def _stop_tables(self) -> None:
-        self._is_claimed, self._named_parents = False, None
+        """Stop all tasks that write under the current claim."""
+        self._is_claimed = False
+        self._named_parents = None
         await stop(*self._tasks.values(), *self._stack_tasks)
-        self._tasks, self.tables, self._stacks, self._stack_tasks = {}, {}, None, []
+        self._tasks = {}
+        self.tables = {}
+        self._stacks = None
+        self._stack_tasks = []
 
     async def _fork(self, claim: FolderClaim) -> None:
-        """Auto-admin alone may have been rolled back. The nodes' reports then lead to an adoption instead."""
-        control, now, random = self._context.control, self._context.clock.wall(), self._random.bytes(4)
+        """Move the cluster to a new folder, once most nodes have reported and none has a newer catalog.
+
+        Auto-admin alone may have been rolled back. It then adopts the nodes' catalog instead.
+        """
+        control = self._context.control
+        now = self._context.clock.wall()
+        random = self._random.bytes(4)
         await self._stop_tables()
-        reports, topology = control.view.nodes.values(), control.topology
-        if 2 * len(reports) <= len(topology.nodes) or control.view.newest_copy > topology.at:
+        topology = control.topology
+        most_have_reported = 2 * len(control.view.nodes) > len(topology.nodes)
+        if not most_have_reported or control.view.newest_copy > topology.at:
             await asyncio.sleep(REPORTS_S)
         else:
             await control.change(lambda catalog: with_fork(catalog, claim.root, claim.divergence, now, random))
@@ -204,39 +245,43 @@ class Archiver:
         self._woken.set()
 
     async def _copy_catalog(self, claim: FolderClaim) -> None:
-        context, last = self._context, self._copy
-        topology, now = context.control.topology, context.clock.wall()
+        """Write the copy of the catalog if it has changed or is due. If it is due, also expire cluster backups."""
+        context = self._context
+        last = self._copy
+        topology = context.control.topology
+        now = context.clock.wall()
         is_due = last is None or abs(now - last.time) > COPY_AGAIN_S
-        stacks, is_behind = (self._stacks.names, bool(self._stacks.problem)) if self._stacks else ((), False)
-        if (
-            is_due
-            or topology.at != self._copied_at
-            or (last and (last.stacks, last.lacks_stacks) != (stacks, is_behind))
-        ):
+        stacks = self._stacks.names if self._stacks else ()
+        is_behind = bool(self._stacks and self._stacks.problem)
+        stacks_differ = last is not None and (last.stacks != stacks or last.lacks_stacks != is_behind)
+        if is_due or topology.at != self._copied_at or stacks_differ:
             copy = replace(copy_of(topology, now, context.settings.region), stacks=stacks, lacks_stacks=is_behind)
-            if has_changed := last is None or replace(copy, time=last.time) != last:
+            has_changed = last is None or replace(copy, time=last.time) != last
+            if has_changed:
                 await claim.renew()  # a cluster that goes back to an earlier catalog then forks before it writes here
             if has_changed or is_due:
                 document = encode_document(replace(copy, version=topology.at))
                 for key in latest_keys(claim.root):
                     await claim.put(key, document)
-                self._copy, self._named_parents = copy, copy.sources_in(claim.fork.parents if claim.fork else ())
+                self._copy = copy
+                self._named_parents = copy.sources_in(claim.fork.parents if claim.fork else ())
             self._copied_at = topology.at
         if is_due and not claim.pins.holders:
             await self._expire_cluster_backups(claim)
 
     async def _expire_cluster_backups(self, claim: FolderClaim) -> None:
+        """Remove the deleted cluster backups whose grace period has passed."""
         prefix = names.root_prefix(claim.root) + RETIRED_CATALOGS
         for name in await names_in(self._store, prefix, names.RETIRED):
             if self._context.ages.has_expired(names.Retired.parse(name).time, self._context.grace_s):
                 await self._store.delete(prefix + name)
 
     def problem_of(self, table: int) -> str:
-        """Why the table is not archived now, if that is known."""
+        """Return why the table is not archived now, if that is known."""
         return self.tables[table].problem if table in self.tables else self._problem
 
     def problems(self) -> Iterator[str]:
-        """Sentences for the operator."""
+        """Yield a message for the operator about each current problem."""
         if self._problem:
             yield self._problem
         elif self._stacks is not None and self._stacks.problem:
@@ -251,16 +296,21 @@ class Archiver:
         yield from self._moved_backups()
 
     def _pin_reports(self) -> Iterator[str]:
-        for fork in sorted(self._claim.pins.holders if self._claim else ()):
+        """Yield a message about each fork that pins this history."""
+        if self._claim is None:
+            return
+        for fork in sorted(self._claim.pins.holders):
             yield (
                 f"The fork clusters/{fork} is still copying from this history, so deleted backups and expired changes "
                 f"keep their space. If you no longer need that cluster, stop it and delete {PINS}{fork} in the archive"
             )
 
     def _moved_backups(self) -> Iterator[str]:
+        """Yield a message, for a week, about each backup of a deleted table that lacks the table's last moments."""
         for key, backup in BACKUPS.all(self._context.control.topology.records).items():
             gaps = {"the table was locked": backup.locked_s, "objects in the archive were damaged": backup.lost_s}
-            causes, gap_s = " and ".join(cause for cause in gaps if gaps[cause] > 0), sum(gaps.values())
+            causes = " and ".join(cause for cause in gaps if gaps[cause] > 0)
+            gap_s = sum(gaps.values())
             if causes and abs(self._context.clock.wall() - backup.created - gap_s) < 7 * REPORTED_S:
                 yield (
                     f"The system backup {key} lacks the last {gap_s:.3f} s before its table's deletion, "
@@ -268,9 +318,11 @@ class Archiver:
                 )
 
     def _fork_report(self) -> Iterator[str]:
+        """Yield a message if this history has forked recently, or may still need its parent."""
         root = ROOTS.get(self._context.control.topology.records, OWN)
-        if root is None or (fork := root.fork) is None:
+        if root is None or root.fork is None:
             return
+        fork = root.fork
         inheriting = sum(each.is_inheriting for each in self.tables.values())
         needed = f". Tables that still need the former folder: {inheriting}" if inheriting else ""
         if not needed and (self._named_parents != {} or self._is_read(fork.parents)):
@@ -282,8 +334,12 @@ class Archiver:
             )
 
     def _failed_jobs(self) -> Iterator[str]:
-        """Those whose damage no table's task reports: it is in another cluster's folder, or in no single object."""
-        now, examined = self._context.clock.wall(), {job for each in self._needs.values() for job in each.suspects}
+        """Yield a message about each job that has recently failed on damage which no table's task reports.
+
+        Such damage is in another cluster's folder, or in no single object.
+        """
+        now = self._context.clock.wall()
+        examined = {job for each in self._needs.values() for job in each.suspects}
         for key, job in JOBS.all(self._context.control.topology.records).items():
             is_damage = job.state == "FAILED" and job.failure_code == ArchiveDamagedError.code
             is_reported = key in examined and job.damaged_object  # by the task that checks that object
@@ -292,8 +348,10 @@ class Archiver:
                 yield f"The {job.kind} of {job.subject} from clusters/{source and source.root} failed: {job.note}"
 
     def lag_s(self) -> float:
-        """The age of the oldest change that the archive may lack, of the tables that are not locked."""
-        now, topology, needs = self._context.clock.boottime(), self._context.control.topology, self._context.needs()
+        """Return the age of the oldest change that the archive may lack, of the tables that are not locked."""
+        now = self._context.clock.boottime()
+        topology = self._context.control.topology
+        needs = self._context.needs()
         followed = [key for key, each in needs.items() if each.follows and not refusal_of(topology, key)]
         if not followed:
             self._began = now

@@ -1,4 +1,8 @@
-"""Remembers which runs each of a table's backups names, so that a sweep reads only new manifests."""
+"""Caches which objects each of a table's backups needs, so that a sweep reads only new manifests.
+
+A backup's *manifest* lists its *runs*, the archive's objects of sorted rows. The *sweep* (sweep.py) deletes the runs
+that no manifest lists.
+"""
 
 from __future__ import annotations
 
@@ -16,18 +20,21 @@ READS_PER_STEP: Final = 16
 
 
 class BackupRuns:
-    """Every coroutine raises ObjectStoreError. `sizes` is by the name of a run."""
+    """The runs of one table's backups, by the name of the manifest. Its public coroutines raise ObjectStoreError."""
 
     def __init__(self, folder: TableFolder) -> None:
         self._folder = folder
         self._etags: dict[str, str] = {}
         self._runs: dict[str, tuple[str, ...]] = {}
         self.sizes: dict[str, int] = {}
+        """The bytes of each run, by its name."""
         self.unread: list[str] = []
+        """The manifests that `read_ahead` has yet to read."""
 
     async def stored(self, damaged: Collection[str]) -> list[str]:
         """List the manifests, and forget those that are gone, replaced or `damaged`."""
-        prefix, before = self._folder.backups, self._etags
+        prefix = self._folder.backups
+        before = self._etags
         listed = {each.key.removeprefix(prefix): each.etag async for each in self._folder.store.list(prefix)}
         self._etags = {name: etag for name, etag in listed.items() if names.BACKUP.fullmatch(name)}
         same = {name for name, etag in self._etags.items() if before.get(name) == etag and name not in damaged}
@@ -40,13 +47,14 @@ class BackupRuns:
         """Read a few new manifests. Returns whether that was all."""
         unread = self.unread or [name for name in await self.stored(damaged) if name not in self._runs]
         self.unread = []
-        for failure in filter(None, await asyncio.gather(*map(self._read, unread[:READS_PER_STEP]))):
-            raise failure
+        for failure in await asyncio.gather(*map(self._read, unread[:READS_PER_STEP])):
+            if failure is not None:
+                raise failure
         self.unread = unread[READS_PER_STEP:]
         return not self.unread
 
     async def _read(self, backup: str) -> ObjectStoreError | None:
-        """Runs as a task, which only an unforeseen error may end."""
+        """Cache a manifest. Return the store's error, since this runs as a task, which may raise only for a bug."""
         try:
             await self.of(backup)
         except ObjectStoreError as error:
@@ -54,7 +62,7 @@ class BackupRuns:
         return None
 
     async def of(self, backup: str) -> tuple[str, ...] | None:
-        """The names of a backup's runs; None if its manifest is unreadable."""
+        """Return the names of a backup's runs; None if its manifest is unreadable."""
         if backup not in self._runs:
             try:
                 runs = (await self._folder.backup(backup)).contents.runs

@@ -121,7 +121,8 @@ class BackupKeeper:
         if needs.creating or needs.unlisted or self._verification or self._failures:
             now = self._context.clock.boottime()
             self._failures = {key: each for key, each in self._failures.items() if now - each[0] < TRY_AGAIN_S}
-            creating, unlisted = self.without_failed(needs.creating), self.without_failed(needs.unlisted)
+            creating = self.without_failed(needs.creating)
+            unlisted = self.without_failed(needs.unlisted)
             with contextlib.suppress(NoRoomToCopyError):  # a later step tries again; the writer sets `lacks_room`
                 self.is_busy = await self._verify_next(creating) or await self._adopt(unlisted)
 
@@ -150,8 +151,12 @@ class BackupKeeper:
                 by_time.setdefault(backup.source.period.last, {})[key] = backup
         if self._verification is not None and self._verification.contents.time not in by_time:
             await self.close()
-        if self._verification is None and not (by_time and await self._pick_runs(min(by_time), by_time[min(by_time)])):
-            return False
+        if self._verification is None:
+            if not by_time:
+                return False
+            earliest = min(by_time)
+            if not await self._pick_runs(earliest, by_time[earliest]):
+                return False
         if (reading := self._verification) is not None:
             backups = by_time[reading.contents.time]
             if reading.snapshot is not None and reading.contents.keys is not None:  # the table may have a new key
@@ -203,7 +208,8 @@ class BackupKeeper:
         if is_followed and (saved.through < saved.damaged_at or needs_snapshot(saved, 0)):
             return False
         system_backups = {key: backup for key, backup in backups.items() if backup.expires}
-        if system_backups and (intact := await self._last_intact(time)) is not None:
+        intact = await self._last_intact(time) if system_backups else None
+        if intact is not None:
             await self._update_catalog({key: backup.moved_to(intact) for key, backup in system_backups.items()})
             return True
         self._fail_all(backups)
@@ -259,12 +265,15 @@ class BackupKeeper:
         Return whether all are read.
         """
         pages = reading.pages or items_at(self._folder, reading.contents, KeyRange(reading.position, ALL_KEYS.high))
-        reading.pages, size = None, 0
+        reading.pages = None
+        size = 0
         steps = JobSteps(self._context.share)
         async for page in pages:
             await steps.rest()
-            reading.position, reading.items = next_key(page[-1].key), reading.items + len(page)
-            if (size := size + sum(item.size for item in page)) >= manifests.RUN_BYTES:
+            reading.position = next_key(page[-1].key)
+            reading.items += len(page)
+            size += sum(item.size for item in page)
+            if size >= manifests.RUN_BYTES:
                 reading.pages = pages
                 await self._context.pace_backup(size // READ_SPEEDUP)
                 return False
@@ -310,7 +319,8 @@ class BackupKeeper:
 
         No manifest is written until the cluster has the feature level ARCHIVE_HISTORIES (`claim.has_histories`).
         """
-        claim, folder = self._writer.claim, self._folder
+        claim = self._writer.claim
+        folder = self._folder
         if contents.keys is not None:  # a restore gives the new table the key that the record names
             backup = replace(backup, table=replace(backup.table, sse_key=contents.keys.chosen))
         finished = replace(backup, available=True, source=self._source(key, backup))
@@ -355,7 +365,8 @@ class BackupKeeper:
         The manifest goes first, so no sweep takes the copies.
         """
         assert backup.source is not None
-        folder, contents = self._folder, None
+        folder = self._folder
+        contents = None
         self._sweeper.forget()
         with contextlib.suppress(ArchiveDamagedError):
             contents = (await folder.backup(names.backup_name(key, backup.source.period.last))).contents

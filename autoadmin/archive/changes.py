@@ -1,5 +1,10 @@
 """Copies a table's change rows to the archive, and gives each its time.
 
+A *change row* is a tuple of an item's key, the time of a write, and the item before and after it. Rows are polled from
+each partition's leader, and uploaded as a *run*, an object that the table's *manifest* lists. The manifest also has a
+*cursor* for each partition: the log position that was read, and the time `through` which no change is missing. The
+writer keeps two manifests: `saved`, and the `spare` before it. A split *seals* a partition, and its children go on.
+
 A change has the time of its leader's clock, clamped to what the archiver has observed: it happened after the last read
 that did not find it, and before the reply that holds it. So a restorable time never gains a change later, and a wrong
 clock on a storage node moves a change by at most one polling interval. A time that is far off puts that interval in
@@ -41,17 +46,21 @@ class GapError(Exception):
 
 
 def timed(rows: list[ChangeRow], through: int, now: int) -> list[ChangeRow]:
-    """One partition's rows with times above `through` that never fall. Times round up to the next millisecond."""
+    """Return one partition's rows with times above `through` that never fall, rounded up to the next millisecond."""
     time = through + 1
     return [(key, time := max(time, min(stamp, now) + 1), before, after) for key, stamp, before, after in rows]
 
 
 def _added_items(change: ChangeRow) -> int:
-    return (len(change[3]) > codec.HEADER_SIZE) - (len(change[2]) > codec.HEADER_SIZE)
+    """Return 1 if the change creates an item, -1 if it deletes one, and otherwise 0."""
+    _, _, before, after = change
+    existed = len(before) > codec.HEADER_SIZE
+    exists = len(after) > codec.HEADER_SIZE
+    return exists - existed
 
 
 class ChangeCopy:
-    """Follows one table from its saved manifest. Discard it after any error but an ApiError.
+    """Copies one table's changes, from where its saved manifest ends. Discard it after any error but an ApiError.
 
     Cursors that pass no change advance only in memory, so an idle table writes nothing.
     """
@@ -61,10 +70,10 @@ class ChangeCopy:
         self._calls = calls
         self._clock = clock
         self._cursors = dict(writer.saved.cursors)
-        self._rows: list[ChangeRow] = []
+        self._rows: list[ChangeRow] = []  # read, but not uploaded yet
         self._size = 0
-        self._released: set[int] = set()
-        self._counts: dict[int, tuple[int, int]] = {}
+        self._released: set[int] = set()  # the sealed partitions that no longer keep changes for the archive
+        self._counts: dict[int, tuple[int, int]] = {}  # by partition, its items and bytes at the last read
         self._late: Counter[int] | None = None  # by time, the items that the second pass of a flush has added
         self._is_flushed = False
 
@@ -81,19 +90,25 @@ class ChangeCopy:
     @property
     def cut(self) -> Cut:
         """The saved manifest's last time, with the nodes' counts. After a flush, the item count is of that time."""
-        folder, time = self._writer.folder, self._writer.saved.through
+        folder = self._writer.folder
+        time = self._writer.saved.through
         late = sum(count for at, count in (self._late or {}).items() if at > time)
-        items, size = (sum(counts[at] for counts in self._counts.values()) for at in (0, 1))
+        items = sum(partition_items for partition_items, _ in self._counts.values())
+        size = sum(partition_size for _, partition_size in self._counts.values())
         return Cut(folder.moment(self._writer.saved, time), items - late, size, self._is_flushed)
 
     def _start(self, position: int, epoch: int, through: int) -> Cursor:
-        """An older node would let a cursor's `mark` fall behind."""
+        """Return a partition's first cursor.
+
+        Its `mark`, which identifies the log's history, stays 0 while older nodes may run: they would not advance it.
+        """
         return Cursor(position, epoch, through, position if self._writer.claim.has_histories else 0)
 
     async def begin(self) -> None:
         """Start at each partition's current position. Raises ApiError."""
         self._clock.time += 1
-        began, cursors = self._clock.now(), {}
+        began = self._clock.now()
+        cursors = {}
         for partition in self._calls.topology.partitions_of(self._writer.folder.table):
             reply = await read_partition(self._calls, partition, storage_pb2.ArchiveRead())
             cursors[partition.id] = self._start(reply.archive.position, reply.archive.epoch, began)
@@ -108,8 +123,10 @@ class ChangeCopy:
         raises it above the times that the first has assigned. Without it, `postpone` can leave a few changes for the
         next call.
         """
-        self._late, self._is_flushed = None, False
-        if (failure := await self._read_all()) is None and flush:
+        self._late = None
+        self._is_flushed = False
+        failure = await self._read_all()
+        if failure is None and flush:
             self._late = Counter()
             failure = await self._read_all()
         is_urgent = flush or self._size >= HELD_BYTES or self._cursors.keys() != self._writer.saved.cursors.keys()
@@ -124,16 +141,21 @@ class ChangeCopy:
         self._is_flushed = flush
 
     def _advanced(self) -> TableManifest:
+        """Return the saved manifest with the current cursors and times."""
         clock = self._clock
         return replace(self._writer.saved, cursors=dict(self._cursors), clock=clock.time, timeline=clock.timeline)
 
     async def _save(self) -> None:
+        """Upload the rows that were read, and save the manifest."""
         runs = (await self._writer.put_changes(self._rows),) if self._rows else ()
         await self._writer.save(replace(self._advanced(), runs=self._writer.saved.runs + runs))
-        self._rows, self._size = [], 0
+        self._rows = []
+        self._size = 0
 
     async def _read_all(self) -> ApiError | None:
-        waiting, failure = list(self._cursors), None
+        """Read every partition to its end, and return the last ApiError, if any. Raises GapError and DivergedError."""
+        waiting = list(self._cursors)
+        failure = None
         while waiting:
             turn, waiting = waiting[:READS_AT_ONCE], waiting[READS_AT_ONCE:]
             for result in await asyncio.gather(*map(self._read, turn)):
@@ -147,12 +169,14 @@ class ChangeCopy:
                     waiting += result
             if self._size >= manifests.RUN_BYTES:
                 await self._save()
-                waiting += [each for each in self._cursors if waiting and not failure and each not in waiting]
+                if waiting and not failure:  # poll the finished partitions again while others catch up
+                    waiting += [each for each in self._cursors if each not in waiting]
         return failure
 
     async def _read(self, partition_id: int) -> tuple[int, ...] | ApiError | GapError | DivergedError:
-        """Read one slice. Returns the partitions to read next."""
-        partition, cursor = self._calls.topology.partition(partition_id), self._cursors[partition_id]
+        """Read a partition's next changes. Return the partitions to read next, or the error."""
+        partition = self._calls.topology.partition(partition_id)
+        cursor = self._cursors[partition_id]
         if partition is None or partition.state is PartitionState.DROPPED:
             return GapError(f"partition {partition_id} is gone")
         request = storage_pb2.ArchiveRead(
@@ -179,29 +203,38 @@ class ChangeCopy:
         return self._take(partition, reply.archive, asked_at)
 
     def _durable(self, partition: int) -> int:
-        """Nodes keep the changes until both manifests have them."""
+        """Return the log position up to which both manifests have the changes. Nodes keep all later ones."""
         saved = self._writer.spare.cursors.get(partition)
         return 0 if saved is None else saved.position
 
     def _take(self, partition: Partition, found: storage_pb2.ArchiveRows, asked_at: int) -> tuple[int, ...] | ApiError:
+        """Keep a reply's rows and advance the cursor. Return the partitions to read next, or the error.
+
+        At the end of a sealed partition, its children's cursors replace its own.
+        """
         cursor = self._cursors[partition.id]
         through = cursor.through
         now = self._clock.now()
-        if rows := timed(self._clock.translated(CHANGES.decode(found.rows), through), through, now):
+        rows = self._clock.translated(CHANGES.decode(found.rows), through)
+        rows = timed(rows, through, now)
+        if rows:
             self._rows += rows
             self._size += len(found.rows)
-            through = rows[-1][1] - 1
-            self._clock.time = max(self._clock.time, rows[-1][1])
+            last_time = rows[-1][1]
+            through = last_time - 1  # further rows may have the same time
+            self._clock.time = max(self._clock.time, last_time)
             if self._late is not None:
                 for row in rows:
                     self._late[row[1]] += _added_items(row)
-        is_last = not (found.more or found.sealed_at)
+        has_caught_up = not (found.more or found.sealed_at)
+        if has_caught_up:
+            through = max(through, asked_at)
         last = found if found.mark and self._writer.claim.has_histories else cursor
-        self._cursors[partition.id] = Cursor(
-            found.position, found.epoch, max(through, asked_at) if is_last else through, last.mark, last.mark_crc
-        )
-        if found.more or is_last:
-            return (partition.id,) if found.more else ()
+        self._cursors[partition.id] = Cursor(found.position, found.epoch, through, last.mark, last.mark_crc)
+        if found.more:
+            return (partition.id,)
+        if has_caught_up:
+            return ()
         if not partition.children:
             return unavailable(f"Partition {partition.id} is splitting")
         del self._cursors[partition.id], self._counts[partition.id]

@@ -65,9 +65,11 @@ class _CoalescedWork:
         started_before_call = self._runs_started
         async with self._lock:
             if self._last_good_run <= started_before_call:
-                self._runs_started, at = self._runs_started + 1, self._clock.boottime()
+                self._runs_started += 1
+                began = self._clock.boottime()
                 await self._work()
-                self._last_good_run, self._last_good_run_at = self._runs_started, at
+                self._last_good_run = self._runs_started
+                self._last_good_run_at = began
 
     async def run_unless_recent(self, seconds: float) -> None:
         """Call `run`, unless the last successful run began within `seconds`."""
@@ -122,7 +124,8 @@ class FolderClaim:
             if root.name != self.root:
                 raise NotLeader
             self._name = names.claim_name((catalog.topology.epoch, catalog.topology.version + 1), random.bytes(4))
-            steps = dict(sorted({**root.steps, self._name: 0}.items())[-CLAIMS_KEPT:]) if self.has_histories else {}
+            oldest_first = sorted({**root.steps, self._name: 0}.items())
+            steps = dict(oldest_first[-CLAIMS_KEPT:]) if self.has_histories else {}
             new = replace(root, location=location, claims=root.claims + 1, steps=steps)
             return with_records(catalog, ROOTS, {OWN: new})
 
@@ -177,7 +180,10 @@ class FolderClaim:
         The archive is read again only if the last result is older than `within_s`, or if `fresh` is set.
         """
         for verification in (self._marker, self._claims):
-            await (verification.run() if fresh else verification.run_unless_recent(within_s))
+            if fresh:
+                await verification.run()
+            else:
+                await verification.run_unless_recent(within_s)
         if self.divergence:
             raise DivergedError(self.divergence)
         if not self._control.newest:

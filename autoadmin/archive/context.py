@@ -1,4 +1,8 @@
-"""What the tasks of all tables share."""
+"""Holds what the archiving tasks of all tables share: access to the cluster, and limits on concurrency and rates.
+
+Each table has a task (table_archiver.py) that works in short *steps*. It uploads *runs*, which are objects of sorted
+rows, and a *manifest* that lists them. A table is *locked* while its encryption key cannot be used.
+"""
 
 from __future__ import annotations
 
@@ -25,13 +29,15 @@ from trizone.dynamo.table import TableKeys
 TABLES_AT_ONCE: Final = 8
 SLOW_TABLES_MAX: Final = 24
 SLOW_S: Final = 2.0
+"""A step that takes longer counts against `SLOW_TABLES_MAX` instead of `TABLES_AT_ONCE`, if there is room."""
 UPLOADS_PER_SECOND = 36
-"""Of a few changes, over all tables. Each costs a run, a manifest and their checks, however small it is."""
+"""The rate of small uploads, over all tables. Each costs a run, a manifest and their checks, however small it is."""
 UPLOAD_WAIT_MAX_S: Final = 12.0
-"""Nodes keep a change for two uploads, and count it as a backlog after 30 s."""
+"""The longest delay of a small upload. Nodes keep a change for two uploads, and count it as a backlog after 30 s."""
 JOBS_SHARE: Final = 0.4
 """The share of auto-admin's time that snapshots and backups get beside clients."""
 SHORT_GRACE_S = 60.0
+"""The longest grace period while the archive is short of space."""
 SHORT_OF_SPACE_S: Final = 600.0
 """How long the archive counts as short of space after it has refused an object."""
 
@@ -48,12 +54,13 @@ class Turns:
 
     @contextlib.asynccontextmanager
     async def take(self) -> AsyncIterator[None]:
-        """One step of a table."""
+        """Wait for a turn, and hold it while the block runs one step of a table."""
         is_slow = False
 
         def make_room() -> None:
             nonlocal is_slow
-            if is_slow := self._slow < SLOW_TABLES_MAX:
+            if self._slow < SLOW_TABLES_MAX:
+                is_slow = True
                 self._slow += 1
                 self._free.release()
 
@@ -70,7 +77,7 @@ class Turns:
 
 
 def refusal_of(topology: Topology, table: int) -> str:
-    """Why a live table is locked; empty if it is not."""
+    """Return why a live table is locked; empty if it is not."""
     found = topology.live_table(table)
     return found.key_refusal.message if found and found.key_refusal else ""
 
@@ -78,19 +85,27 @@ def refusal_of(topology: Topology, table: int) -> str:
 async def table_cipher(
     control: Control, ring: KeyRing | None, random: RandomSource, table: int, keys: TableKeys
 ) -> TableCipher:
-    """The ring has the keys of live tables, also while the service is unreachable. Raises ArchiveKeyError."""
+    """Return the cipher for a table's wrapped `keys`. Raises ArchiveKeyError.
+
+    A live table's current keys come from the ring, which has them even while the key service is unreachable.
+    """
     if ring is None:
         return await without_keys(keys)
     if refusal := refusal_of(control.topology, table):
         raise ArchiveKeyError(refusal)
-    if (live := control.topology.live_table(table)) is None or live.encryption != keys:
+    live = control.topology.live_table(table)
+    if live is None or live.encryption != keys:
         return await unwrapped(ring.service, random, keys)
     with as_archive_errors():
         return await ring.load(keys)
 
 
 class ArchiverContext:
-    """For one term of leadership. `needs` and `unlock` are by table id."""
+    """The shared state of all table archivers in one term of leadership.
+
+    `control` reads and changes the catalog, and `calls` reaches the storage nodes. `needs()` returns what each table
+    needs from the archive, by table id. `unlock(table_id, keys)` returns a table's cipher.
+    """
 
     def __init__(
         self,
@@ -109,10 +124,10 @@ class ArchiverContext:
         self.needs = needs
         self.turns = Turns()
         self.ages = Ages(clock)
-        self.full_at = float("-inf")
+        self.full_at = float("-inf")  # the boot time at which the archive last refused an object for lack of space
         self.is_short_of_space = False
-        self._yields = False
-        self._upload_at = float("-inf")
+        self._yields = False  # whether the bytes being paced came from a busy node
+        self._upload_at = float("-inf")  # the boot time of the last booked upload
         self._pace = Pace(settings.archive_bytes_per_second, clock, asyncio.sleep, lambda: False, lambda: self._yields)
         self.share = TimeShare(clock, calls.nodes_have_clients, JOBS_SHARE)
 
@@ -127,12 +142,13 @@ class ArchiverContext:
             await self.pace(size, busy=busy)
 
     def book_upload(self, lag_s: float) -> float:
-        """The seconds until the turn of one small upload. A second's worth may go at once.
+        """Reserve a time for one small upload, and return the seconds until then. A second's worth may go at once.
 
         The table's lag counts as waiting, since a table that was idle has already waited to be polled.
         """
         now = self.clock.boottime()
-        self._upload_at = min(max(self._upload_at, now - 1) + 1 / UPLOADS_PER_SECOND, now + UPLOAD_WAIT_MAX_S)
+        next_free_at = max(self._upload_at, now - 1) + 1 / UPLOADS_PER_SECOND
+        self._upload_at = min(next_free_at, now + UPLOAD_WAIT_MAX_S)
         return max(0.0, min(self._upload_at - now, UPLOAD_WAIT_MAX_S - lag_s))
 
     def look_at_space(self) -> None:
@@ -143,10 +159,10 @@ class ArchiverContext:
 
     @property
     def grace_s(self) -> float:
-        """How long retired objects stay."""
+        """The grace period: how long objects stay once they are no longer needed."""
         period = self.settings.archive_grace_period
         return min(period, SHORT_GRACE_S) if self.is_short_of_space else period
 
     def now_ms(self) -> int:
-        """The time of day."""
+        """Return the Unix time in milliseconds."""
         return int(self.clock.wall() * 1000)

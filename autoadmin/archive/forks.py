@@ -1,4 +1,11 @@
-"""Starts a new history, and finds what it inherits. It only reads the folders of its parents."""
+"""Moves a cluster to a new folder of the archive, and finds the manifests and cluster backups that it inherits.
+
+A cluster writes one folder, its *history*, whose name is the *root*. After a rollback, or in a copy of the cluster,
+that folder has objects which the catalog does not know (claim.py). The cluster then *forks*: it starts a new history.
+The former folders are its *parents*, and it only reads them.
+
+A table's *manifest* lists its objects. A *cluster backup* is a copy of the catalog that names the tables' backups.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +36,7 @@ LARGE_BYTES: Final = 4 << 20
 
 
 def with_fork(catalog: Catalog, parent: str, reason: str, now: float, random: bytes) -> CatalogChange | None:
-    """The catalog with a folder of its own, unless it has left `parent` already.
+    """Return the catalog change that gives the cluster a new folder, or None if it has left `parent` already.
 
     Backups that `parent` was still copying are read through its folder, because it may have their only copy by now.
     """
@@ -38,25 +45,31 @@ def with_fork(catalog: Catalog, parent: str, reason: str, now: float, random: by
         return None
     fork = Fork(root.lineage, now, reason, catalog.counters.table)
     new = ArchiveRoot(new_root_name(catalog.topology.cluster_id, random), root.location, 0, root.steps, fork)
-    moved = {
-        key: replace(backup, source=replace(source, root=parent))
-        for key, backup in BACKUPS.all(catalog.topology.records).items()
-        if (source := backup.source) and source.backup and source.root != parent and backup.is_of(root)
-    }
+    moved = {}
+    for key, backup in BACKUPS.all(catalog.topology.records).items():
+        source = backup.source
+        if source and source.backup and source.root != parent and backup.is_of(root):
+            moved[key] = replace(backup, source=replace(source, root=parent))
     return with_records(catalog, BACKUPS, moved, with_records(catalog, ROOTS, {OWN: new}))
 
 
 async def inherited_manifest(claim: FolderClaim, table: int) -> TableManifest:
-    """The last manifest that this history wrote before it forked, if that still exists. Raises ObjectStoreError."""
-    for parent in claim.fork.parents if claim.fork and table < claim.fork.next_table else ():
-        if (found := await _last_own_manifest(claim, TableFolder(claim.store, parent, table))) is not None:
+    """Return the table's last manifest from before the fork, or else an empty one. Raises ObjectStoreError."""
+    if claim.fork is None or table >= claim.fork.next_table:  # no fork, or the table was created after it
+        return TableManifest()
+    for parent in claim.fork.parents:
+        found = await _last_own_manifest(claim, TableFolder(claim.store, parent, table))
+        if found is not None:
             cursors = {key: replace(cursor, inherited=True) for key, cursor in found.cursors.items()}
             return replace(found, cursors=cursors, inherited=True)
     return TableManifest()
 
 
 async def _last_own_manifest(claim: FolderClaim, folder: TableFolder) -> TableManifest | None:
-    """The parent may replace or retire a manifest between the listing and the read."""
+    """Return the newest intact manifest in a parent's folder that was written before the histories parted.
+
+    The parent may replace or retire a manifest between the listing and the read. The folder is then listed again.
+    """
     for _ in range(LISTINGS_MAX):
         stored = [
             (name, folder.manifests + name) for name in await names_in(claim.store, folder.manifests, names.OBJECT)
@@ -72,18 +85,28 @@ async def _last_own_manifest(claim: FolderClaim, folder: TableFolder) -> TableMa
 
 
 async def inherit_cluster_backups(claim: FolderClaim, topology: Topology) -> None:
-    """Copy the parents' cluster backups whose tables' backups are all in the catalog. Raises as the claim does."""
-    parents, store = claim.fork.parents if claim.fork else (), claim.store
+    """Copy the parents' cluster backups whose tables' backups are all in the catalog.
+
+    Raises the errors of `FolderClaim`.
+    """
+    parents = claim.fork.parents if claim.fork else ()
+    store = claim.store
     if not parents:
         return
-    keys = {each.key: each.key.rpartition("/")[2] async for each in store.list(CATALOGS)}
-    own = {name for key, name in keys.items() if key == cluster_backup_key(claim.root, name)}
-    keys = {key: name for key, name in keys.items() if key.removeprefix(CATALOGS).rpartition("/")[0] in ("", *parents)}
-    for parent in parents:
+    own: set[str] = set()  # the names of the cluster backups that this history has
+    candidates: dict[str, str] = {}  # the names of those that it may inherit, by object key
+    async for each in store.list(CATALOGS):
+        root, _, name = each.key.removeprefix(CATALOGS).rpartition("/")
+        if each.key == cluster_backup_key(claim.root, name):
+            own.add(name)
+        if not root or root in parents:
+            candidates[each.key] = name
+    for parent in parents:  # add those that a parent has deleted, but still keeps for the grace period
         prefix = names.root_prefix(parent) + RETIRED_CATALOGS
-        keys |= {prefix + name: Retired.parse(name).name for name in await names_in(store, prefix, names.RETIRED)}
+        for name in await names_in(store, prefix, names.RETIRED):
+            candidates[prefix + name] = Retired.parse(name).name
     backups = {key for key, backup in BACKUPS.all(topology.records).items() if not backup.foreign}
-    for key, name in keys.items():
+    for key, name in candidates.items():
         if name in own or name.startswith(LATEST) or not names.CLUSTER_BACKUP.fullmatch(name):
             continue
         with contextlib.suppress(ArchiveDamagedError, NoSuchKeyError):

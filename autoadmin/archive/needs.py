@@ -1,4 +1,11 @@
-"""What the catalog needs from the archive, and the catalog changes that follow from the archive's progress. Pure."""
+"""Reads from the catalog what each table needs from the archive, and records the archive's progress there. Pure.
+
+The archive *follows* a table while it copies the table's changes. A backup is a moment in those changes, which its
+`source` names together with the *root*, the folder of a cluster's history. A *manifest* lists the objects of a table or
+of a backup. A *system backup* is taken when a table is deleted; only such a backup has `expires` set.
+
+The functions `with_...` and `without_...` return a catalog change, or None if there is nothing to change.
+"""
 
 from __future__ import annotations
 
@@ -39,22 +46,26 @@ class Needs:
     """What one table needs. Backups and jobs are by their ids."""
 
     days: int = 0
+    """The length of its window for point-in-time recovery; 0 if that is off."""
     creating: dict[str, Backup] = field(default_factory=dict)
+    """Unfinished backups."""
     unlisted: dict[str, Backup] = field(default_factory=dict)
     """Finished backups without a manifest in this history's folder."""
     listed: set[str] = field(default_factory=set)
     """The names of the other finished backups' manifests."""
     deleted: dict[str, str] = field(default_factory=dict)
+    """The names of the manifests of deleted backups, until the archive has recorded their deletion."""
     periods: list[Period] = field(default_factory=list)
     """What the table's manifest must keep for backups and jobs."""
     is_read: bool = False
+    """Whether a running job, such as a restore, reads the table's objects."""
     suspects: dict[str, str] = field(default_factory=dict)
     """By the id of a job that found an object damaged: a text that contains the object's name."""
     follows: bool = False
     """Whether the archive needs the table's changes."""
 
     def missing_from(self, manifest: TableManifest) -> list[Period]:
-        """The periods of finished backups and jobs that the manifest lacks."""
+        """Return the periods of finished backups and jobs that the manifest lacks."""
         return [period for period in self.periods if period.last != FOREVER and not manifest.covers(period)]
 
 
@@ -66,11 +77,11 @@ class Cut:
     items: int
     size: int
     exact: bool
-    """False without a flush, which a locked table cannot have."""
+    """Whether the moment follows a flush of all changes, so that `items` is exact. A locked table cannot be flushed."""
 
 
 def needs_of(topology: Topology) -> dict[int, Needs]:
-    """By table id, for the tables that need anything. Backups in another cluster's folder need nothing."""
+    """Return the needs of the tables that have any, by table id. Backups in another cluster's folder need nothing."""
     if not topology.enabled(Feature.ARCHIVE):
         return {}
     needs: defaultdict[int, Needs] = defaultdict(Needs)
@@ -82,10 +93,13 @@ def needs_of(topology: Topology) -> dict[int, Needs]:
         is_damage = job.state == "FAILED" and job.failure_code == ArchiveDamagedError.code
         suspect = (job.damaged_object or job.note) if is_damage else ""  # release 0.3.0 names it only in the note
         source = job.details(ReadingJob).archived if job.running or suspect else None
-        if source is not None and source.root == root.name and job.running:
-            needs[source.table].periods += [] if source.backup else [source.period]
+        if source is None or source.root != root.name:
+            continue
+        if job.running:
+            if not source.backup:
+                needs[source.table].periods.append(source.period)
             needs[source.table].is_read = True
-        elif source is not None and source.root == root.name and source.table in needs:
+        elif source.table in needs:
             needs[source.table].suspects[key] = suspect
     return dict(needs)
 
@@ -95,11 +109,13 @@ def _has_recovery(record: CatalogTable) -> bool:
 
 
 def _add_backups(needs: defaultdict[int, Needs], topology: Topology, root: ArchiveRoot) -> None:
+    """Add the catalog's unfinished, finished and deleted backups to the needs of their tables."""
     for key, backup in BACKUPS.all(topology.records).items():
         if not backup.available and (backup.expires or topology.live_table(backup.table.id)):
             needs[backup.table.id].creating[key] = backup
             needs[backup.table.id].follows |= not backup.expires
-        if (source := backup.source) is None or not backup.is_of(root):
+        source = backup.source
+        if source is None or not backup.is_of(root):
             continue
         own = needs[source.table]
         if not backup.available:  # it may have to use a later snapshot, or an earlier one if the table is gone
@@ -107,7 +123,8 @@ def _add_backups(needs: defaultdict[int, Needs], topology: Topology, root: Archi
         elif source.backup and source.root == root.name:
             own.listed.add(source.backup)
         else:
-            own.periods += [source.period] if source.root == root.name else []
+            if source.root == root.name:
+                own.periods.append(source.period)
             if topology.enabled(Feature.ARCHIVE_HISTORIES):
                 own.unlisted[key] = backup
     for key, source in DELETED_BACKUPS.all(topology.records).items():
@@ -128,12 +145,12 @@ def with_archive_readers(catalog: Catalog, needs: Mapping[int, Needs]) -> Catalo
 
 def without_expired_backups(catalog: Catalog, now: float | None) -> CatalogChange | None:
     """Delete old system backups unless the time is unknown, and unfinished backups of deleted tables."""
-    gone = [
-        key
-        for key, backup in BACKUPS.all(catalog.topology.records).items()
-        if (now is not None and 0 < backup.expires <= now and not backup.undated)
-        or not (backup.available or backup.expires or catalog.topology.live_table(backup.table.id))
-    ]
+    gone = []
+    for key, backup in BACKUPS.all(catalog.topology.records).items():
+        has_expired = now is not None and 0 < backup.expires <= now and not backup.undated
+        needs_live_table = not (backup.available or backup.expires)
+        if has_expired or (needs_live_table and not catalog.topology.live_table(backup.table.id)):
+            gone.append(key)
     return with_records(catalog, BACKUPS, dict.fromkeys(gone))
 
 
@@ -151,10 +168,11 @@ def with_dated_backups(catalog: Catalog, now: float) -> CatalogChange | None:
 def with_backup_moments(
     catalog: Catalog, keys: Collection[str], manifest: TableManifest, cut: Cut | None
 ) -> CatalogChange | None:
-    """Give new backups their moment, and delete the unfinished ones that a gap has ended."""
+    """Give new backups their moment, and delete the unfinished ones whose moment was lost in a gap in the changes."""
     changed: dict[str, Backup | None] = {}
     for key in keys:
-        if (backup := BACKUPS.get(catalog.topology.records, key)) is None or backup.available:
+        backup = BACKUPS.get(catalog.topology.records, key)
+        if backup is None or backup.available:
             continue
         if backup.source is None and cut is not None:
             changed[key] = replace(backup, source=cut.source, items=cut.items, size=cut.size, exact=cut.exact)
@@ -177,8 +195,10 @@ def with_changed_backups(catalog: Catalog, backups: Mapping[str, Backup | None])
 def with_system_backup(
     catalog: Catalog, deletion: CatalogChange, table: Table, cut: Cut, now: float | None
 ) -> CatalogChange:
-    """A table's deletion together with its last backup. Release 288832b would delete an unfinished one."""
-    name, time = f"{table.name}$DeletedTableBackup", cut.source.calendar_time / 1000
+    """Add a system backup at `cut` to the change that deletes a table. `now` is None if the time is unknown."""
+    name = f"{table.name}$DeletedTableBackup"
+    time = cut.source.calendar_time / 1000
+    # Below this feature level, release 288832b may lead next, and it would delete an unfinished system backup.
     available = not catalog.topology.enabled(Feature.ARCHIVE_HISTORIES)
     backup = Backup(name, recorded_table(table), time, cut.source, cut.items, cut.size, available, exact=cut.exact)
     locked_s = 0.0 if cut.exact or now is None else max(0.0, now - time)

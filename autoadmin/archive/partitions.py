@@ -1,4 +1,7 @@
-"""The archiver's requests to the leaders of a table's partitions."""
+"""Reads items or changes from a partition's leader, for the archive of backups.
+
+On the wire, an `ArchiveRead` is part of a `Statistics` request, so the reply also has the partition's counts.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,10 @@ from trizone.dynamo.errors import ApiError, unavailable
 async def read_partition(
     calls: Executor, partition: Partition, request: storage_pb2.ArchiveRead
 ) -> storage_pb2.StatisticsReply:
-    """The leader's reply, with verified rows. The executor decides when a node is silent. Raises ApiError."""
+    """Send the request to the partition's leader, and return the reply if its rows pass their checksum.
+
+    Raises ApiError otherwise. There is no timeout here, because the executor decides when a node is silent.
+    """
     failure = f"Partition {partition.id} does not answer"  # an error in a variable would form a cycle with this frame
     table = calls.topology.live_table(partition.table)
     if table is None:

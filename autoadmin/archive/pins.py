@@ -1,4 +1,7 @@
-"""A fork pins its parents until it has copied what it inherits. A pinned history lets nothing expire.
+"""Writes and reads pins, which keep objects in one folder of the archive from expiring while another needs them.
+
+A cluster writes one folder, its *history*. After a rollback or a copy, it continues in a new one, a *fork*, whose
+*parents* are the former folders. The fork pins its parents until it has copied what it inherits from them.
 
 A pin is the empty object `pins/FORK/PARENT/UNTIL`, so it may use a disk's reserve, and one listing finds all pins.
 """
@@ -25,27 +28,31 @@ _PIN: Final = re.compile(rf"[^/]+/[^/]+/{_UNTIL.pattern}")
 
 
 class Pins:
-    """Those of one history, and those on it. Every coroutine raises ObjectStoreError."""
+    """The pins that one history holds, and those that others hold on it. Every coroutine raises ObjectStoreError."""
 
     def __init__(self, store: ObjectStore, clock: Clock, root: ArchiveRoot) -> None:
         self._store = store
         self._clock = clock
         self._root = root
         self._until = ""
-        self._may_exist = root.fork is not None
+        self._may_exist = root.fork is not None  # whether the archive may have pins of this history
         self.holders: frozenset[str] = frozenset()
         """The forks that pinned this history at the last look."""
 
     async def look(self) -> None:
-        """Update `holders`."""
-        now_ms, pins = self._clock.wall() * 1000, (name.split("/") for name in await names_in(self._store, PINS, _PIN))
+        """List the archive's pins, and update `holders`."""
+        now_ms = self._clock.wall() * 1000
+        pins = (name.split("/") for name in await names_in(self._store, PINS, _PIN))
         self.holders = frozenset(fork for fork, root, until in pins if root == self._root.name and int(until) > now_ms)
 
     async def hold(self, seconds: float) -> None:
         """Pin all parents for at least so long. All attempts at one renewal write the same keys."""
         seconds = max(seconds, LASTS_MIN_S)
         period = seconds / RENEWALS
-        until = f"{int((math.ceil(latest_possible_ms(self._clock) / 1000 / period) * period + seconds) * 1000):014d}"
+        now_s = latest_possible_ms(self._clock) / 1000
+        next_renewal_s = math.ceil(now_s / period) * period
+        until_ms = int((next_renewal_s + seconds) * 1000)
+        until = f"{until_ms:014d}"
         if until == self._until:
             return
         self._may_exist = True
@@ -59,6 +66,7 @@ class Pins:
         self._until = until
 
     async def _renew(self, prefix: str, until: str) -> None:
+        """Write a new pin on one parent, and delete all but the latest of the others."""
         await self._store.put(prefix + until, b"")
         with contextlib.suppress(ObjectStoreError):  # old pins do no harm, and `release` reports a refusal
             others = sorted({*await names_in(self._store, prefix, _UNTIL)} - {until})
@@ -68,7 +76,9 @@ class Pins:
     async def release(self) -> None:
         """Delete this history's pins, also those of earlier leaders."""
         self._until = ""
-        for name in await names_in(self._store, PINS, _PIN) if self._may_exist else ():
+        if not self._may_exist:
+            return
+        for name in await names_in(self._store, PINS, _PIN):
             if name.startswith(f"{self._root.name}/"):
                 await self._store.delete(PINS + name)
         self._may_exist = False

@@ -1,4 +1,17 @@
-"""Runs the archiver while this member leads, and answers the calls to it."""
+"""Connects the archive, which holds backups and point-in-time recovery windows, to the rest of auto-admin.
+
+Every member of auto-admin has an `ArchiveService`. On the leader, it:
+
+- runs an `Archiver` (archiver.py), which does the writing;
+- answers the call Admin/Archive, which asks for a table's recovery window, or is a *probe*: the caller has written an
+  object to its archive, and the leader looks for it in its own, to check that they share one;
+- holds up DeleteTable until the table's *system backup*, the one taken at its deletion, is possible;
+- reports the archive's status.
+
+The archive *follows* a table while it copies the table's changes. To *flush* a table is to archive all its writes so
+far. That gives a `Cut`, the moment up to which the archive is complete. A table's *manifest* lists what the archive has
+of it. A table is *locked* while its encryption key cannot be used.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +40,7 @@ from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.consensus.member import NotLeader
 from trizone.autoadmin.executor import Control, Make
 from trizone.cluster.archive.manifest import TableManifest
-from trizone.cluster.archive.records import OWN, ROOTS
+from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.clients.archive import PROBE_AGAIN_S, PROBES, ArchiveClient
@@ -45,15 +58,29 @@ from trizone.dynamo.errors import ApiError, internal, resource_in_use, unavailab
 from trizone.dynamo.table import Table
 
 FLUSH_S: Final = 8.0
+"""How long a request waits for a flush."""
 FLUSH_FAILING_S: Final = 3.0
+"""The shorter wait for a table whose archiving is known to fail."""
+UNSHARED_SHOWN_S: Final = 3 * PROBE_AGAIN_S
+"""How long the status shows a failed probe that is not repeated."""
 POLL_S: Final = 0.02
 SYSTEM_BACKUP_WAIT_S: Final = 2.0
 PROBLEMS_SHOWN: Final = 10
 NO_ARCHIVE: Final = "This cluster has no archive: give its auto-admins and routers the setting archive"
 
 
+def _own_folder(topology: Topology) -> ArchiveRoot | None:
+    """Return the catalog's record of this cluster's folder in the archive, or None if it has never used one."""
+    return ROOTS.get(topology.records, OWN)
+
+
 class ArchiveService:
-    """`store` is None without an archive. `tasks` are its periodic catalog changes."""
+    """Runs the archiver on auto-admin's leader, and flushes a table before its deletion.
+
+    `control` reads and changes the catalog, and is `serving` while this member leads. `adoption` says whether the
+    leader must first take over a newer catalog from the storage nodes. `store` is None without an archive, and `ring`
+    without a key service.
+    """
 
     def __init__(
         self,
@@ -71,21 +98,33 @@ class ArchiveService:
         self._settings = settings
         self._clock = clock
         self._archiver: Archiver | None = None
-        self._known: tuple[Topology | None, dict[int, Needs]] = (None, {})
-        self._unshared: dict[str, float] = {}  # when each problem was last seen
+        self._cached_needs: dict[int, Needs] = {}
+        self._cached_topology: Topology | None = None  # from which `_cached_needs` was computed
+        self._unshared: dict[str, float] = {}  # by a failed probe's message, the boot time of its last failure
         self.tasks: list[Make] = [self._with_readers, self._age_backups]
+        """The functions that the leader calls periodically. Each returns a catalog change, or None."""
 
     def _needs(self) -> dict[int, Needs]:
-        """Once the cluster has used an archive, a leader without the setting counts as an outage of it."""
-        if self._known[0] is not (topology := self._control.topology):
-            has_archive = self._store is not None or ROOTS.get(topology.records, OWN) is not None
-            self._known = topology, needs_of(topology) if has_archive else {}
-        return self._known[1]
+        """Return what each table needs from the archive, by table id.
+
+        Once the cluster has used an archive, the needs remain under a leader without the setting, as in an outage.
+        """
+        topology = self._control.topology
+        if topology is not self._cached_topology:
+            has_archive = self._store is not None or _own_folder(topology) is not None
+            self._cached_needs = needs_of(topology) if has_archive else {}
+            self._cached_topology = topology
+        return self._cached_needs
+
+    def _table_needs(self, table: int) -> Needs:
+        return self._needs().get(table, Needs())
 
     def _with_readers(self, catalog: Catalog) -> CatalogChange | None:
+        """Return the catalog change that makes storage nodes keep the changes of the followed tables."""
         return with_archive_readers(catalog, self._needs())
 
     def _age_backups(self, catalog: Catalog) -> CatalogChange | None:
+        """Return the catalog change that dates system backups, or deletes expired and abandoned backups."""
         if not may_delete_by_age(self._clock):
             return without_expired_backups(catalog, None)
         now = self._clock.wall()
@@ -93,17 +132,21 @@ class ArchiveService:
 
     async def run(self, transport: Transport, random: RandomSource) -> None:
         """Start an archiver in each term that has work for one, until cancelled."""
-        control, changed = self._control, asyncio.Event()
+        control = self._control
+        changed = asyncio.Event()
         control.listen(changed.set)
         while self._store is not None:
             changed.clear()
-            if control.serving and (self._needs() or ROOTS.get(control.topology.records, OWN)):
-                await (asyncio.sleep(1) if self._adoption.needed else self._lead(self._store, transport, random))
-            else:
+            has_work = control.serving and bool(self._needs() or _own_folder(control.topology))
+            if not has_work:
                 await changed.wait()
+            elif self._adoption.needed:
+                await asyncio.sleep(1)
+            else:
+                await self._lead(self._store, transport, random)
 
     async def check_shared(self, transport: Transport, random: RandomSource) -> None:
-        """Check that this member has the archive of another that leads, since it may take over from that one."""
+        """Probe whether this member has the same archive as the leader, since it may take over from that one."""
         settings = self._settings
         if self._store is not None and settings.archive and settings.others:
             client = ArchiveClient(AdminClient(transport, settings.others), settings.cluster_id)
@@ -111,12 +154,16 @@ class ArchiveService:
             await client.check_shared(self._store, name, random, lambda: self._control.serving)
 
     async def _lead(self, store: ObjectStore, transport: Transport, random: RandomSource) -> None:
-        control, clock, settings = self._control, self._clock, self._settings
+        """Run an archiver until this term of leadership ends."""
+        control = self._control
+        clock = self._clock
+        settings = self._settings
         calls = Executor(
             transport, PushedCatalog(lambda: control.topology), clock, settings.cluster_id, name="auto-admin"
         )
         unlock = partial(table_cipher, control, self._ring, random)
-        self._archiver = Archiver(store, ArchiverContext(control, calls, clock, settings, self._needs, unlock), random)
+        context = ArchiverContext(control, calls, clock, settings, self._needs, unlock)
+        self._archiver = Archiver(store, context, random)
         epoch = control.topology.epoch
 
         def end_with_term() -> None:
@@ -133,33 +180,42 @@ class ArchiveService:
             calls.abandon()
 
     async def answer(self, message: bytes) -> bytes:
-        """Admin/Archive. Raises NotLeader and LeadershipLost."""
+        """Answer Admin/Archive: a probe, or a request for a recovery window. Raises NotLeader and LeadershipLost."""
         request = admin_pb2.ArchiveRequest.FromString(message)
         try:
             if request.cluster_id != self._settings.cluster_id:
                 raise internal(f"This auto-admin is of cluster {self._settings.cluster_id}.")
             self._adoption.check()
-            reply = await (self._probe(request) if request.probe else self._window(request.table))
+            if request.probe:
+                reply = await self._probe(request)
+            else:
+                reply = await self._window(request.table)
         except ApiError as error:
             reply = admin_pb2.ArchiveReply(error_type=error.type, error_message=error.message)
         return reply.SerializeToString()
 
     async def _window(self, table: int) -> admin_pb2.ArchiveReply:
-        await self._flush(table, restorable=False)
+        """Flush the table, and return the earliest and latest times to which it can be restored."""
+        await self._flush(table, for_deletion=False)
         reply = admin_pb2.ArchiveReply(problem=self._problem_of(table))
         archiver = self._table_archiver(table)
-        window = None if archiver is None else archiver.manifest.window(self._needs().get(table, Needs()).days)
-        if archiver is not None and window is not None:
-            reply.root, (reply.earliest_ms, reply.latest_ms) = archiver.root, window
-            reply.timeline = msgspec.json.encode(archiver.manifest.times)
+        if archiver is not None:
+            window = archiver.manifest.window(self._table_needs(table).days)
+            if window is not None:
+                reply.root = archiver.root
+                reply.earliest_ms, reply.latest_ms = window
+                reply.timeline = msgspec.json.encode(archiver.manifest.times)
         if knows_time(self._clock):
             reply.agreed_time = self._clock.wall()
         return reply
 
     async def last_cut(self, table: Table) -> Cut | None:
-        """Before a deletion, wait for the table's backups. Returns its system backup's moment. Raises ApiError."""
-        cut = await self._flush(table.id, restorable=True)
-        needs = self._needs().get(table.id, Needs())
+        """Flush a table before its deletion, and return its system backup's moment; None if its recovery is off.
+
+        Raises ApiError if the flush or the table's backups do not finish in time.
+        """
+        cut = await self._flush(table.id, for_deletion=True)
+        needs = self._table_needs(table.id)
         if needs.creating or (needs.days and cut is None):
             raise resource_in_use(
                 f"Attempt to change a resource which is still in use: Table is being backed up: {table.name}. Retry "
@@ -168,55 +224,69 @@ class ArchiveService:
         return cut if needs.days else None
 
     async def await_system_backup(self, table: int) -> None:
-        """After a deletion, wait briefly, so that a small table's last backup is AVAILABLE at once."""
+        """Wait briefly after a deletion, so that a small table's system backup is AVAILABLE at once."""
         if (archiver := self._table_archiver(table)) is not None:
             archiver.wake()
             with contextlib.suppress(TimeoutError, NotLeader):
                 async with asyncio.timeout(SYSTEM_BACKUP_WAIT_S):
-                    await self._control.until(lambda _: not self._needs().get(table, Needs()).creating)
+                    await self._control.until(lambda _: not self._table_needs(table).creating)
 
-    async def _flush(self, table: int, *, restorable: bool) -> Cut | None:
-        """Archive the table's writes so far, within `FLUSH_S`. `restorable`: also wait until it may be deleted."""
-        verify = restorable
+    async def _flush(self, table: int, *, for_deletion: bool) -> Cut | None:
+        """Archive the table's writes so far, and return the cut; None after a timeout, or if it is not followed.
+
+        With `for_deletion`, also look for damaged objects, and repeat until the table may be deleted. Raises NotLeader.
+        """
+        verify = for_deletion
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FLUSH_FAILING_S if self._problem_of(table) else FLUSH_S):
-                while self._needs().get(table, Needs()).follows:
+                while self._table_needs(table).follows:
                     await self._control.change(self._with_readers)
                     archiver = self._table_archiver(table)
-                    if archiver is None and self._archiver is not None:
-                        self._archiver.wake()
-                    cut = None if archiver is None else await archiver.flush(verify=verify)
-                    verify &= cut is None
-                    if archiver and cut and (not restorable or self._may_delete(archiver.manifest, cut)):
-                        return cut
+                    if archiver is not None:
+                        cut = await archiver.flush(verify=verify)
+                        if cut is not None:
+                            if not for_deletion or self._may_delete(archiver.manifest, cut):
+                                return cut
+                            verify = False  # once is enough
+                    elif self._archiver is not None:
+                        self._archiver.wake()  # so that it starts the table's archiver
                     await asyncio.sleep(POLL_S)
-                if not restorable and (archiver := self._table_archiver(table)) is not None:
+                archiver = self._table_archiver(table)
+                if archiver is not None and not for_deletion:
                     await archiver.flush()  # so that it stops following
         if not self._control.serving:
             raise NotLeader
         return None
 
     def _may_delete(self, manifest: TableManifest, cut: Cut) -> bool:
-        """Backups and the snapshot that replaces damaged objects need the live table, unless it is locked."""
+        """Return whether the archive can restore `cut`, and no longer needs the live table.
+
+        Unfinished backups need it, and so does the snapshot that replaces damaged objects. A locked table cannot be
+        read for those, so it only needs a current snapshot from after its encryption began (`sealed_since`).
+        """
         if not manifest.covers(cut.source.period):
             return False
-        if refusal_of(self._control.topology, cut.source.table):
+        is_locked = bool(refusal_of(self._control.topology, cut.source.table))
+        if is_locked:
             return manifest.is_current and manifest.snapshots[-1].first >= manifest.sealed_since
-        is_mended = manifest.snapshots[-1].first >= manifest.damaged_at
-        return cut.exact and is_mended and not self._needs().get(cut.source.table, Needs()).creating
+        has_snapshot_after_damage = manifest.snapshots[-1].first >= manifest.damaged_at
+        return cut.exact and has_snapshot_after_damage and not self._table_needs(cut.source.table).creating
 
     def _table_archiver(self, table: int) -> TableArchiver | None:
         return None if self._archiver is None else self._archiver.tables.get(table)
 
     def _problem_of(self, table: int) -> str:
+        """Return why the table cannot be archived now, or "" if no reason is known."""
         if self._store is None:
             return NO_ARCHIVE
         if not self._control.topology.enabled(Feature.ARCHIVE):
             return "Backups need the new version on every process: finish the upgrade, then try again"
-        refusal = refusal_of(self._control.topology, table)
-        return refusal or ("" if self._archiver is None else self._archiver.problem_of(table))
+        if refusal := refusal_of(self._control.topology, table):
+            return refusal
+        return "" if self._archiver is None else self._archiver.problem_of(table)
 
     async def _probe(self, request: admin_pb2.ArchiveRequest) -> admin_pb2.ArchiveReply:
+        """Look for the object that the caller has written. If it is missing, say so in the reply and in the status."""
         problem = (
             f"The archive of {request.process} is not that of auto-admin's leader ({self._settings.archive or 'none'}):"
             " all servers need one shared folder or bucket"
@@ -233,24 +303,30 @@ class ArchiveService:
         return admin_pb2.ArchiveReply(problem=problem)
 
     def _recent_unshared(self) -> dict[str, float]:
-        return {text: at for text, at in self._unshared.items() if self._clock.boottime() - at < 3 * PROBE_AGAIN_S}
+        """Return the failed probes that the status still shows."""
+        return {text: at for text, at in self._unshared.items() if self._clock.boottime() - at < UNSHARED_SHOWN_S}
 
     def _plain_tables(self) -> Iterator[str]:
-        """A folder that this term has not read yet may hold anything."""
-        for table_id in sorted({*self._needs(), *(self._archiver.tables if self._archiver else ())}):
-            if (archiver := self._table_archiver(table_id)) is None or archiver.may_hold_plain:
+        """Yield the names of the tables that may have unencrypted objects in the archive."""
+        table_ids = set(self._needs())
+        if self._archiver is not None:
+            table_ids.update(self._archiver.tables)
+        for table_id in sorted(table_ids):
+            archiver = self._table_archiver(table_id)
+            if archiver is None or archiver.may_hold_plain:  # a folder that was not read yet may hold anything
                 table = self._control.topology.live_table(table_id)
                 yield table.name if table and table.name else f"deleted table {table_id}"
 
     def status(self) -> admin_pb2.ArchiveStatus | None:
-        """For `trizone status` and the metrics; None unless this member leads."""
+        """Return the archive's state for `trizone status` and the metrics; None unless this member leads."""
         if not self._control.serving:
             return None
         status = admin_pb2.ArchiveStatus(location=self._settings.archive, problems=self._recent_unshared())
         if self._store is None and needs_of(self._control.topology):
             status.problems.append(NO_ARCHIVE)
-        if (root := ROOTS.get(self._control.topology.records, OWN)) is not None:
-            status.history, status.forked_from = root.name, root.fork.parents[0] if root.fork else ""
+        if (root := _own_folder(self._control.topology)) is not None:
+            status.history = root.name
+            status.forked_from = root.fork.parents[0] if root.fork else ""
         if self._ring is not None:
             status.plain_tables.extend(self._plain_tables())
         if (archiver := self._archiver) is not None:

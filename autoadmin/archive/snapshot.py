@@ -1,5 +1,8 @@
 """Copies a live table's items to the archive in key order, which splits do not change.
 
+The copy is a *snapshot*, from which backups and past times are restored. table_archiver.py advances it in steps. Each
+reads from the partitions' leaders and uploads one *run*, an object of sorted rows.
+
 A damaged store may hide items. So what a leader has sent counts only once that leader has verified its store in the
 same term. Otherwise the copy goes back and reads it again.
 """
@@ -40,6 +43,7 @@ class _Unverified(NamedTuple):
     size: int = 0
     items: int = 0
     is_due: bool = False
+    """Whether the next request asks the leader to verify its store."""
 
 
 class SnapshotCopy:
@@ -50,11 +54,11 @@ class SnapshotCopy:
         self._calls = context.calls
         self._pace = context.pace_backup
         self._share = context.share
-        self._rounds = 1
+        self._rounds = 1  # about how many verifications each partition gets
         self._first = writer.saved.through if writer.saved.is_current else writer.saved.origin
         self._position = ALL_KEYS.low
         self._unverified: _Unverified | None = None
-        self._starts: list[bytes] = []  # of each run
+        self._starts: list[bytes] = []  # the key at which each run begins
         self.runs: list[Run] = []
 
     @property
@@ -64,7 +68,11 @@ class SnapshotCopy:
 
     async def step(self) -> None:
         """Upload the next run. Raises ApiError and ObjectStoreError."""
-        builder, start, unverified, checked = RunBuilder(), self._position, self._unverified, 0
+        builder = RunBuilder()
+        # Progress stays in these two variables until the upload has succeeded.
+        start = self._position
+        unverified = self._unverified
+        checked = 0  # the cost of this step's verifications, in bytes
         steps = JobSteps(self._share)
         while (start < ALL_KEYS.high or unverified) and max(builder.raw_size, checked) < manifests.RUN_BYTES:
             verifies = unverified is not None and unverified.is_due
@@ -74,16 +82,16 @@ class SnapshotCopy:
             steps.begin()
             found = reply.archive
             unverified = unverified or _Unverified(partition.id, found.epoch, start)
-            if (unverified.partition, unverified.epoch) != (partition.id, found.epoch):
+            if (unverified.partition, unverified.epoch) != (partition.id, found.epoch):  # a split or a new leader
                 self._go_back_to(unverified.start)
                 self._rounds = min(self._rounds * ROUNDS_FACTOR, ROUNDS_MAX)
                 return
-            if found.verifying:
+            if found.verifying:  # the leader has not finished its verification
                 cost = self._share.step_size(VERIFY_STEP_BYTES)
                 checked += cost
                 await self._pace(cost, busy=found.busy)
                 steps.begin()
-            elif verifies:
+            elif verifies:  # the store is intact
                 unverified = None
             else:
                 if found.last_key:
@@ -92,14 +100,16 @@ class SnapshotCopy:
                     await self._pace(len(found.rows), busy=found.busy)
                     steps.begin()
                 start = next_key(found.last_key) if found.more else partition.high
-                size, items = unverified.size + len(found.rows), unverified.items + row_count(found.rows)
+                size = unverified.size + len(found.rows)
+                items = unverified.items + row_count(found.rows)
                 # Rounds go by items, because the rows of small items have many times the partition's size.
                 is_due = not found.more or (size >= manifests.RUN_BYTES and items > reply.items / self._rounds)
                 unverified = unverified._replace(size=size, items=items, is_due=is_due)
         if builder.raw_size:
             self.runs.append(await self._writer.put_run(builder))
             self._starts.append(self._position)
-        self._position, self._unverified = start, unverified
+        self._position = start
+        self._unverified = unverified
 
     def _partition_for(self, key: bytes) -> Partition:
         try:
@@ -113,7 +123,8 @@ class SnapshotCopy:
         while self._position > key and self.runs:
             self._position = self._starts.pop()
             self.runs.pop()
-        self._position, self._unverified = min(self._position, key), None
+        self._position = min(self._position, key)
+        self._unverified = None
 
     async def finish(self) -> None:
         """Add the snapshot to the manifest. The table's changes must have been flushed after the last step."""

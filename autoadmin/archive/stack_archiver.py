@@ -1,4 +1,8 @@
-"""Keeps a current copy of each CloudFormation stack in the archive, as part of the history's latest state."""
+"""Keeps a current copy of each CloudFormation stack in the archive, so that a cluster's restore has its stacks.
+
+Stacks are rows of an internal table, which this module polls. archiver.py runs it on auto-admin's leader. It writes
+through that leader's *claim* on the cluster's folder (claim.py).
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,9 @@ _log = logging.getLogger(__name__)
 
 
 class StackArchiver:
-    """Each stack has an object of its own, so that neither memory nor uploads grow with the number of stacks.
+    """The task that copies stacks. `names` lists those in the archive, and `problem` says why the last round failed.
+
+    Each stack has an object of its own, so that neither memory nor uploads grow with the number of stacks.
 
     The copy of the catalog lists `names`, so that a lost object shows. An object is therefore written before it is in
     `names`, and deleted only once it is not among those that the archive's copy of the catalog has `listed`.
@@ -37,7 +43,9 @@ class StackArchiver:
     def __init__(
         self, claim: FolderClaim, context: ArchiverContext, listed: Callable[[], Collection[str] | None]
     ) -> None:
-        self._claim, self._context, self._listed = claim, context, listed
+        self._claim = claim
+        self._context = context
+        self._listed = listed
         self._stored: dict[str, bytes] = {}  # by name, the digest of what its object holds; empty if unknown
         self._written_as: tuple[object, float] = (None, 0.0)  # the keys and the hour in which all were written
         self.names: tuple[str, ...] = ()
@@ -67,13 +75,18 @@ class StackArchiver:
 
     async def _copy_changed(self, table: Table) -> None:
         """Read all stacks at a limited rate, and store those that have changed."""
-        context, keys, names = self._context, table.encryption, []
-        if (written_as := (keys, context.clock.boottime() // WRITE_AGAIN_S)) != self._written_as:
-            self._stored, self._written_as = dict.fromkeys(self._stored, b""), written_as
+        context = self._context
+        keys = table.encryption
+        written_as = (keys, context.clock.boottime() // WRITE_AGAIN_S)
+        if written_as != self._written_as:  # forget the digests, so that all stacks are written again
+            self._stored = dict.fromkeys(self._stored, b"")
+            self._written_as = written_as
+        names = []
         async for row in stack_rows(context.calls):
             names.append(row.name)
             await asyncio.sleep(len(row.body) / READ_BYTES_PER_SECOND)
-            if self._stored.get(row.name) != (digest := blake2b(row.body).digest()):
+            digest = blake2b(row.body).digest()
+            if self._stored.get(row.name) != digest:
                 copy = row if keys is None else row.sealed(keys, await context.unlock(table.id, keys))
                 await self._claim.renew()
                 await self._claim.put(stack_key(self._claim.root, row.name), encode_document(copy))
@@ -81,6 +94,7 @@ class StackArchiver:
         self.names = tuple(names)
 
     async def _delete_unlisted(self) -> None:
+        """Delete the objects of the stacks that are gone, once the archive's copy of the catalog lacks them too."""
         if (listed := self._listed()) is not None:
             for name in sorted(self._stored.keys() - {*self.names, *listed}):
                 await self._claim.check()

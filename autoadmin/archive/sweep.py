@@ -1,4 +1,8 @@
-"""Deletes one table's objects that nothing names any more.
+"""Collects the garbage in one table's folder of the archive: deletes the objects that no manifest names any more.
+
+A *manifest* names *runs*, which are objects of sorted rows, directly or through *lists* of runs. A manifest or backup
+that is no longer needed is *retired*, and stays for a grace period. A *fork* is a rolled-back or copied cluster that
+may still copy from this cluster's folder, its *history* (pins.py). Names of objects sort by the time of their writing.
 
 Objects are named by the last two manifests, by each backup's manifest, and by retired manifests. A backup counts until
 the grace period after its recorded deletion has passed, whether the catalog lists it or not. While a fork pins
@@ -38,6 +42,7 @@ class _Named:
 
     needed: set[str] = field(default_factory=set)
     retired: set[str] = field(default_factory=set)
+    """The objects of the spare manifest, and of the manifests and backups that are in their grace period."""
     floor: str = ""
     unknown: set[str | Period] = field(default_factory=set)
     """The unreadable documents that are still needed, the periods that the manifest lacks, and the forks with a pin."""
@@ -45,7 +50,10 @@ class _Named:
 
 
 class Sweeper:
-    """Every coroutine raises as the claim does. An object goes once nothing has named it for half of `SWEEP_S`."""
+    """One table's garbage collector. It deletes an object once nothing has named it for half of `SWEEP_S`.
+
+    Every coroutine may raise the errors of `FolderClaim`.
+    """
 
     def __init__(self, writer: TableWriter, context: ArchiverContext) -> None:
         self._writer = writer
@@ -58,11 +66,12 @@ class Sweeper:
         self._objects = 0
         self._unnamed_since: dict[str, float] = {}
         self._garbage: list[str] = []
-        self._may_have_lost_plain = False
-        self._floor = ""
+        self._may_have_lost_plain = False  # whether a sweep may have deleted the last unencrypted object
+        self._floor = ""  # all names up to this stay while there is anything in `_unknown`
         self._unknown: set[str | Period] = set()
         self._pinned_by: frozenset[str] = frozenset()
         self.missing_backups: set[str] = set()
+        """The manifests of the catalog's backups that the last sweep could not read."""
         self.backup_bytes = 0
         """The size of the runs that only backups need."""
         self.is_empty = False
@@ -75,22 +84,28 @@ class Sweeper:
 
     def soon(self) -> None:
         """Sweep in the next step."""
-        self._due_at, self.is_empty = 0.0, False
+        self._due_at = 0.0
+        self.is_empty = False
 
     def later(self, unnamed: Iterable[str] = ()) -> None:
-        """There may be objects that nothing names, such as these."""
-        now, self.is_empty = self._clock.boottime(), False
+        """Schedule a sweep, because there may be garbage. `unnamed` are objects that have just become garbage."""
+        now = self._clock.boottime()
+        self.is_empty = False
         self._unnamed_since |= dict.fromkeys(unnamed, now)
         if self._due_at is None:
             self._due_at = now + max(SWEEP_S, self._objects * SWEEP_S_PER_OBJECT)
 
     def forget(self) -> None:
-        """Objects that nothing named may be named again."""
-        self._garbage, self._unnamed_since = [], {}
+        """Forget the garbage found so far, because a manifest may name it again, and schedule a new sweep."""
+        self._garbage = []
+        self._unnamed_since = {}
         self.later()
 
     async def step(self, needs: Needs, in_use: Iterable[Run]) -> None:
-        """Do what is due. `in_use` are the runs of work in progress. A job may hold an older manifest."""
+        """Look for garbage if that is due, and delete some. `in_use` are the runs of work in progress, which stay.
+
+        No search begins while a job reads the table, because the job may hold an older manifest.
+        """
         is_due = self._due_at is not None and self._due_at <= self._clock.boottime()
         has_expired = self._oldest_retired is not None and self._has_expired(self._oldest_retired)
         is_unpinned = not self._pinned_by <= self._writer.claim.pins.holders
@@ -122,32 +137,45 @@ class Sweeper:
         return is_old and not self._writer.claim.pins.holders
 
     async def _find_garbage(self, needs: Needs, in_use: set[str]) -> None:
-        """Only names below a durable manifest's qualify: a later leader may own the others."""
-        writer, folder, named = self._writer, self._folder, _Named(in_use)
+        """Collect the names of all objects that must stay, and pass the other stored objects to `_age`.
+
+        Only names below the saved manifest's can be garbage: a later leader may own the others.
+        """
+        writer = self._writer
+        folder = self._folder
+        named = _Named(needed=in_use)
         await writer.claim.check(fresh=True)
         await self._retire_other_manifests()
         await writer.claim.refresh_pins()
         retired = await self._expire(needs)
         await self._add_backups(named, needs, {each.name for each in retired})
-        named.unknown.update(await self._add_manifest(named.needed, writer.saved), needs.missing_from(writer.saved))
+        unreadable_lists = await self._add_manifest(named.needed, writer.saved)
+        named.unknown.update(unreadable_lists, needs.missing_from(writer.saved))
         self.backup_bytes = await self._backup_bytes(named)
         await self._add_manifest(named.retired, writer.spare)
         await self._add_retired(named, retired)
         pinned_by = writer.claim.pins.holders
         named.unknown |= pinned_by
-        is_whole = not named.unknown
-        if is_whole or not named.unknown <= self._unknown:
-            self._floor = "" if is_whole else writer.saved_name
+
+        if not named.unknown:
+            self._floor = ""
+        elif not named.unknown <= self._unknown:  # what is newly unknown may need any object so far
+            self._floor = writer.saved_name
         self._unknown = named.unknown
-        await writer.forget_damage(named.needed if is_whole else {*named.needed, *needs.listed, *writer.saved.damaged})
-        stored, floor = await names_in(folder.store, folder.data, names.OBJECT), max(self._floor, named.floor)
+        still_needed = named.needed.union(needs.listed, writer.saved.damaged) if named.unknown else named.needed
+        await writer.forget_damage(still_needed)
+
+        stored = await names_in(folder.store, folder.data, names.OBJECT)
+        floor = max(self._floor, named.floor)
         kept = named.needed | named.retired
         self._age([name for name in stored if name not in kept and floor < name < writer.saved_name])
-        self._oldest_retired, self._objects = min((each.time for each in retired), default=None), len(kept)
+        self._oldest_retired = min((each.time for each in retired), default=None)
+        self._objects = len(kept)
         self._pinned_by = pinned_by
         self.is_empty = not (kept or retired or floor or self._unnamed_since)
 
     def _age(self, unnamed: list[str]) -> None:
+        """Queue the objects for deletion that have been unnamed for long enough, and schedule a sweep for the rest."""
         now = self._clock.boottime()
         since = {name: self._unnamed_since.get(name, now) for name in unnamed}
         self._garbage = [name for name in unnamed if now - since[name] >= SWEEP_S / 2]
@@ -155,8 +183,12 @@ class Sweeper:
         self._due_at = now + max(SWEEP_S, self._objects * SWEEP_S_PER_OBJECT) if self._unnamed_since else None
 
     async def _retire_other_manifests(self) -> None:
-        """An earlier claim may be that of the original, and this cluster a copy. Keep the last manifest of each."""
-        writer, folder = self._writer, self._folder
+        """Delete the superseded manifests, but first retire the last one of each earlier leader's claim.
+
+        That leader may belong to the original cluster, and this cluster may be a copy.
+        """
+        writer = self._writer
+        folder = self._folder
         if not writer.claim.wrote(writer.spare_name) and writer.spare_name:
             await writer.save(writer.saved)
         stored = await names_in(folder.store, folder.manifests, names.OBJECT)
@@ -171,7 +203,8 @@ class Sweeper:
 
     async def _expire(self, needs: Needs) -> list[Retired]:
         """Delete what was retired before the grace period, and return the rest."""
-        folder, kept = self._folder, []
+        folder = self._folder
+        kept = []
         for each in await folder.retirements():
             is_backup = names.BACKUP.fullmatch(each.name)
             if not self._has_expired(each.time) and each.name not in needs.listed:
@@ -183,9 +216,13 @@ class Sweeper:
         return kept
 
     async def _add_backups(self, named: _Named, needs: Needs, deleted: set[str]) -> None:
-        backups, unreadable = self._backups, set[str]()
-        for name in sorted({*await backups.stored(self._writer.saved.damaged), *needs.listed}):
-            (objects := named.retired if name in deleted else named.needed).add(name)
+        """Add each backup's manifest and runs to `named`, and update `missing_backups`."""
+        backups = self._backups
+        unreadable: set[str] = set()
+        stored = await backups.stored(self._writer.saved.damaged)
+        for name in sorted(needs.listed.union(stored)):
+            objects = named.retired if name in deleted else named.needed
+            objects.add(name)
             if (runs := await backups.of(name)) is None:
                 unreadable.add(name)
                 continue
@@ -196,7 +233,7 @@ class Sweeper:
         named.unknown |= unreadable - deleted
 
     async def _add_manifest(self, objects: set[str], manifest: TableManifest) -> list[str]:
-        """Returns its unreadable lists."""
+        """Add the names of the manifest's runs and lists to `objects`, and return those of the unreadable lists."""
         unreadable = []
         objects.update(run.name for run in manifest.runs)
         for listed in [each for each in manifest.lists if each.name not in objects]:
@@ -208,17 +245,22 @@ class Sweeper:
         return unreadable
 
     async def _backup_bytes(self, named: _Named) -> int:
+        """Return the size of the backups' runs that the table's manifest does not name."""
         shared: set[str] = set()
         if named.backup_sizes:
             await self._add_manifest(shared, self._writer.saved)
         return sum(size for name, size in named.backup_sizes.items() if name not in shared)
 
     async def _add_retired(self, named: _Named, retired: list[Retired]) -> None:
-        for each in (each for each in retired if names.OBJECT.fullmatch(each.name)):
+        """Add the retired manifests' objects to `named`, and raise its floor to any unreadable manifest or list."""
+        for each in retired:
+            if not names.OBJECT.fullmatch(each.name):  # a backup
+                continue
             try:
                 key = f"{self._folder.retired}{each}"
                 manifest = decode_manifest(key, each.name, await self._folder.read(key))
             except ArchiveDamagedError:
                 named.floor = max(named.floor, each.name)
             else:
-                named.floor = max([named.floor, *await self._add_manifest(named.retired, manifest)])
+                unreadable_lists = await self._add_manifest(named.retired, manifest)
+                named.floor = max([named.floor, *unreadable_lists])

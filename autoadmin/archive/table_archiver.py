@@ -71,8 +71,11 @@ class TableArchiver:
         self._snapshot: SnapshotCopy | None = None
         self._flush_waiters: list[asyncio.Future[Cut | None]] = []
         self._woken = asyncio.Event()
-        self._next_copy_at, self._changed_at = 0.0, float("-inf")
-        self._has_logged_failure = self._is_finished = self._must_verify = False
+        self._next_copy_at = 0.0
+        self._changed_at = float("-inf")  # the boot time of the last poll that found changes
+        self._has_logged_failure = False
+        self._is_finished = False
+        self._must_verify = False
         self.problem = ""
         self.through = int(context.clock.wall() * 1000)
         """The archive has all changes up to this time. It is ahead of the manifest while the table is idle."""
@@ -122,13 +125,15 @@ class TableArchiver:
         Until the manifest is open, every table that existed at the fork is assumed to.
         """
         if not self._writer.is_open:
-            return (fork := self._writer.claim.fork) is not None and self._table < fork.next_table
+            fork = self._writer.claim.fork
+            return fork is not None and self._table < fork.next_table
         sources = (backup.source for backup in backups.values())
         return self.manifest.inherited or any(source and source.root != self.root for source in sources)
 
     def problems(self) -> Iterator[str]:
         """Yield a message for the operator about each current problem. The messages do not name the table."""
-        needs, damaged = self._needs(), self.manifest.damaged
+        needs = self._needs()
+        damaged = self.manifest.damaged
         yield from filter(None, (self.problem, *self._backups.problems))
         if self._writer.is_open and (needs.missing_from(self.manifest) or self._sweeper.missing_backups & needs.listed):
             yield "the archive lacks some of its backups; trizone archive verify names them"
@@ -180,7 +185,8 @@ class TableArchiver:
             is_awaited = any(not each.done() for each in self._flush_waiters)
             await asyncio.sleep(RETRY_INTERVAL_S if is_awaited else max(key_pause_s, self._idle_pause_s()))
             return
-        self.problem, self._has_logged_failure = "", False
+        self.problem = ""
+        self._has_logged_failure = False
         if not (self._snapshot or self._upkeep.is_busy or self._backups.is_busy or self._is_finished):
             await wait_at_most(self._woken, max(0.001, self._next_copy_at - self._context.clock.boottime()))
 
@@ -221,7 +227,9 @@ class TableArchiver:
             if writer.spare_name or not self._needs().follows:
                 self._sweeper.soon()
         await self._use_current_keys()
-        waiting, needs, cut = [each for each in self._flush_waiters if not each.done()], self._needs(), None
+        waiting = [each for each in self._flush_waiters if not each.done()]
+        needs = self._needs()
+        cut = None
         if not needs.follows:
             await self._stop_following()
             self._next_copy_at = self._context.clock.boottime() + self._idle_pause_s()
@@ -255,7 +263,8 @@ class TableArchiver:
         """Encrypt new runs with the table's current keys. A snapshot in progress that has plain runs begins again."""
         table = self._context.control.topology.live_table(self._table)
         if table is not None and table.encryption is not None and table.encryption != self.manifest.keys:
-            self._snapshot = self._snapshot if self.manifest.keys else None
+            if not self.manifest.keys:
+                self._snapshot = None
             await self._writer.use_keys(table.encryption, is_inheriting=self.is_inheriting)
 
     async def _maintain(self, answer_flushes: Callable[[], None] = lambda: None) -> None:
@@ -277,7 +286,9 @@ class TableArchiver:
 
     async def _run_upkeep(self) -> None:
         """Do one step of merging, pruning and scrubbing, sparing the runs of a snapshot or backup in progress."""
-        await self._upkeep.step(self._needs, (*(self._snapshot.runs if self._snapshot else ()), *self._backups.in_use))
+        in_use = list(self._snapshot.runs) if self._snapshot else []
+        in_use += self._backups.in_use
+        await self._upkeep.step(self._needs, in_use)
 
     async def _stop_following(self) -> None:
         """Stop copying changes, and record in the manifest that the archived period has ended."""
@@ -292,18 +303,21 @@ class TableArchiver:
 
         Raises GapError if a partition no longer has changes that the archive lacks.
         """
-        context, writer = self._context, self._writer
+        context = self._context
+        writer = self._writer
         self._clock = self._clock or TableClock(
             context.clock, lambda: writer.saved, lambda: context.control.topology.enabled(Feature.AGREED_TIME)
         )
-        changes = self._changes = self._changes or ChangeCopy(writer, context.calls, self._clock)
+        if self._changes is None:
+            self._changes = ChangeCopy(writer, context.calls, self._clock)
+        changes = self._changes
         if not self.manifest.cursors:
             await changes.begin()
         flush = flush or self._needs_flush(needs)
         if flush or self._next_copy_at <= context.clock.boottime():
             await self._copy(changes, flush=flush)
         if bool(needs.days) != bool(self.manifest.recovery_since):
-            await writer.save(replace(self.manifest, recovery_since=needs.days and self.manifest.through))
+            await writer.save(replace(self.manifest, recovery_since=self.manifest.through if needs.days else 0))
         if self._snapshot is None and needs_snapshot(self.manifest, needs.days):
             self._snapshot = SnapshotCopy(writer, context)
         if (snapshot := self._snapshot) is not None:
@@ -314,7 +328,8 @@ class TableArchiver:
                 self._snapshot = None
                 await writer.settle()
         if needs.creating:
-            manifest, cut = self.manifest, changes.cut if flush else None
+            manifest = self.manifest
+            cut = changes.cut if flush else None
             await context.control.change(lambda catalog: with_backup_moments(catalog, needs.creating, manifest, cut))
         return changes.cut
 
@@ -333,13 +348,18 @@ class TableArchiver:
 
     async def _copy(self, changes: ChangeCopy, *, flush: bool) -> None:
         """Poll the partitions for changes, upload them unless that is postponed, and schedule the next poll."""
-        runs_before, began = len(self.manifest.runs), self._context.clock.boottime()
+        runs_before = len(self.manifest.runs)
+        began = self._context.clock.boottime()
         was_postponed = changes.holds_changes
 
         def postpone() -> bool:
             """Book a turn for a small upload, and return whether it must wait. An upload is postponed only once."""
-            if wait_s := 0 if was_postponed else self._context.book_upload(self.lag_s):
-                self._changed_at, self._next_copy_at = began, self._context.clock.boottime() + wait_s
+            if was_postponed:
+                return False
+            wait_s = self._context.book_upload(self.lag_s)
+            if wait_s:
+                self._changed_at = began
+                self._next_copy_at = self._context.clock.boottime() + wait_s
             return wait_s > 0
 
         await changes.copy(flush=flush, postpone=postpone)

@@ -1,4 +1,10 @@
-"""Gives one table its archive times, and records in its `Timeline` what the calendar does meanwhile."""
+"""Gives one table its archive times, and records in its `Timeline` what the calendar does meanwhile.
+
+The *calendar* is the wall clock, which can jump. *Archive times* order a table's archived changes, so they never fall:
+they equal the calendar's milliseconds until that is set back, and are ahead of it by an *offset* from then on. A jump
+is found by comparing the calendar with the boot clock. A period whose changes have no reliable times is in *doubt*, and
+cannot be restored. The timeline (`trizone/cluster/archive/timeline.py`) is saved in the table's manifest.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +25,9 @@ TOLERANCE_MS: Final = int(TOLERANCE_S * 1000)
 
 
 class TableClock:
-    """Lasts for one term of leadership. `time` is the highest archive time so far, and callers may raise it.
+    """One table's source of archive times, for one term of leadership. `saved()` returns its last saved manifest.
 
+    `time` is the highest archive time so far, and callers may raise it.
     `timeline` stays None until `may_record`, because an older release would drop it from the manifest.
     """
 
@@ -38,7 +45,7 @@ class TableClock:
         return self.timeline.offset if self.timeline else 0
 
     async def until_checked(self) -> None:
-        """Wait for the comparison that follows a suspend, which can come in the middle of any step."""
+        """Wait until the clock was compared with other machines' after a suspend, which can interrupt any step."""
         await until_checked(self._clock)
 
     def now(self) -> int:
@@ -66,18 +73,20 @@ class TableClock:
         return rows
 
     def _stop(self, guess: int) -> None:
+        """Record that archive time stands still, because the time is unknown. A new table starts at `guess`."""
         saved = self._saved()
         self._origin = None
         if not saved.clock:
             self.time = max(self.time, guess)
-        if not (timeline := self.timeline or saved.times).stopped_at:
+        timeline = self.timeline or saved.times
+        if not timeline.stopped_at:
             self.timeline = replace(timeline, stopped_at=saved.through or self.time)
 
     def _observe(self, wall: int) -> None:
         """Compare the calendar with the boot clock, and with the times that are already assigned."""
         saved = self._saved()
         origin = wall - int(self._clock.boottime() * 1000)
-        step = None if self._origin is None else origin - self._origin
+        step = None if self._origin is None else origin - self._origin  # how far the calendar was set ahead
         self._origin = origin
         offset = self.offset
         if self.timeline is None or step is None:
@@ -85,8 +94,10 @@ class TableClock:
             self.timeline = timeline_at(replace(saved, clock=clock, timeline=self.timeline), wall)
         elif step > JUMP_MS:
             self.timeline = self.timeline.with_jump(Jump(self.time, wall + offset, step, is_measured=True))
-        elif (size := min(step, wall + offset - self.time - 1)) < -JUMP_MS:
-            self.timeline = self.timeline.with_jump(Jump(self.time, wall + offset - size, size, is_measured=True))
+        else:
+            size = min(step, wall + offset - self.time - 1)  # small steps back can add up to a jump
+            if size < -JUMP_MS:
+                self.timeline = self.timeline.with_jump(Jump(self.time, wall + offset - size, size, is_measured=True))
         now = wall + self.offset
         if now < self.time - TOLERANCE_MS and (step is None or step < -TOLERANCE_MS):
             self._doubt(now, self.time + 1)  # the calendar shows these times twice
@@ -95,5 +106,6 @@ class TableClock:
             self._doubt(stopped_at, max(now, self.time))
 
     def _doubt(self, after: int, before: int) -> None:
+        """Record that the changes between these archive times have no exact times."""
         if self.timeline is not None:
             self.timeline = self.timeline.with_undated(Period(after, before))

@@ -1,4 +1,10 @@
-"""Merges, prunes and scrubs one table's objects, in steps that leave time for copying its changes."""
+"""Merges, prunes and scrubs one table's objects in the archive, in steps that leave time for copying its changes.
+
+The table's *manifest* (`writer.saved`) names *runs*, which are objects of sorted rows, directly or through *lists*. To
+*prune* is to drop from it what no recovery window, backup or job needs; the sweeper then deletes those objects. To
+*scrub* is to read every run and verify its checksums. After a rollback or a copy, the cluster *forks* to a new folder,
+and this module also copies the objects that it *inherits* from the former one, its *parent*.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +28,13 @@ from trizone.cluster.runtime.clock import knows_time, may_delete_by_age
 GRACE_MS = 600_000
 """Times stay this long after they leave the window, for a restore that was just accepted."""
 QUICK_CHECK_BYTES = 32 << 20
+"""`verify_present` reads the runs only if their total size is at most this."""
 CHECKED_S = 600.0
-"""A request that comes this soon after the last one goes on with its check."""
+"""A call of `verify_present` this soon after the last one skips the runs that are already verified."""
 
 
 class Upkeep:
-    """Every coroutine raises as the claim does."""
+    """The maintenance of one table's folder. Every coroutine may raise the errors of `FolderClaim`."""
 
     def __init__(self, writer: TableWriter, sweeper: Sweeper, context: ArchiverContext) -> None:
         self._writer = writer
@@ -35,8 +42,8 @@ class Upkeep:
         self._context = context
         self._unscrubbed: list[Run] = []
         self._uncopied: list[Run] = []
-        self._examined: set[str] = set()
-        self._checked: set[str] = set()
+        self._examined: set[str] = set()  # the ids of the failed jobs whose objects were checked
+        self._checked: set[str] = set()  # the runs that `verify_present` has found intact
         self._checked_at = float("-inf")
 
     @property
@@ -45,7 +52,7 @@ class Upkeep:
         return bool(self._sweeper.is_busy or self._unscrubbed or (self._uncopied and not self._writer.lacks_room))
 
     async def step(self, needs: Callable[[], Needs], in_use: Iterable[Run]) -> None:
-        """Do what is due. `in_use` are the runs of work in progress."""
+        """Do one step of each kind of maintenance that is due. `in_use` are runs that must not be deleted."""
         await self._examine(needs().suspects)
         await self._prune(needs())
         await self._merge()
@@ -59,16 +66,22 @@ class Upkeep:
             await self._scrub(needs())
 
     async def verify_present(self) -> None:
-        """Check what restores the last time, unless that would hold up a request."""
-        saved, runs = self._writer.saved, list[Run]()
-        for snapshot in saved.snapshots[-1:] if saved.is_current else ():
+        """Verify the runs that restore the latest archived time, unless their size would hold up a request."""
+        saved = self._writer.saved
+        runs: list[Run] = []
+        if saved.is_current:
+            snapshot = saved.snapshots[-1]
             try:
                 runs += (await self._writer.folder.contents_from(saved, snapshot, saved.through)).runs
             except ArchiveDamagedError as error:
                 await self._writer.record_damage(error.name)
-        is_recent = self._context.clock.boottime() - self._checked_at < CHECKED_S
-        self._checked &= {run.name for run in runs if is_recent}
-        for run in runs if sum(run.size for run in runs) <= QUICK_CHECK_BYTES else ():
+        if self._context.clock.boottime() - self._checked_at < CHECKED_S:
+            self._checked &= {run.name for run in runs}
+        else:
+            self._checked.clear()
+        if sum(run.size for run in runs) > QUICK_CHECK_BYTES:
+            return
+        for run in runs:
             if run.name not in self._checked:
                 async with self._writer.checking(run.name):
                     verify_run(run, await self._writer.folder.get(run.name))
@@ -76,13 +89,16 @@ class Upkeep:
                 self._checked_at = self._context.clock.boottime()
 
     async def _prune(self, needs: Needs) -> None:
-        saved, wanted = self._writer.saved, list(needs.periods)
+        """Drop from the manifest what lies outside the recovery window and the periods of backups and jobs."""
+        saved = self._writer.saved
+        wanted = list(needs.periods)
         since = saved.recovery_since
         if since and may_delete_by_age(self._context.clock) and not self._is_ahead():
             since = max(since, saved.time_before(needs.days * DAY_MS + GRACE_MS))
         if needs.days:
             wanted.append(Period(min(since or FOREVER, saved.latest), FOREVER))
-        if (kept := pruned(saved, wanted)) != saved:
+        kept = pruned(saved, wanted)
+        if kept != saved:
             if len(kept.lists) < len(saved.lists) or len(kept.runs) < len(saved.runs):
                 await self._writer.retire_saved()
                 self._sweeper.soon()
@@ -96,6 +112,7 @@ class Upkeep:
         return saved.times.calendar_time(saved.through) > self._context.now_ms() + GRACE_MS
 
     async def _merge(self) -> None:
+        """Merge small runs into larger ones. Damage, a missing key or a full archive only postpones that."""
         saved = self._writer.saved
         try:
             merged = await self._writer.compacted(saved)
@@ -125,15 +142,18 @@ class Upkeep:
                 self._sweeper.soon()
 
     async def _all_runs(self, *, with_backups: bool) -> list[Run]:
-        """Oldest first. It checks the documents that list them."""
-        writer, folder = self._writer, self._writer.folder
+        """Return the table's runs, oldest first, and record any damage to the documents that list them."""
+        writer = self._writer
+        folder = writer.folder
         runs = {run.name: run for run in writer.saved.runs}
         for listed in writer.saved.lists:
             async with writer.checking(listed.name):
                 runs |= {run.name: run for run in await folder.runs(listed)}
-        for name in await folder.backup_names() if with_backups else ():
-            async with writer.checking(name):
-                runs |= {run.name: run for run in (await folder.backup(name)).contents.runs}
+        if with_backups:
+            for name in await folder.backup_names():
+                async with writer.checking(name):
+                    backup = await folder.backup(name)
+                    runs |= {run.name: run for run in backup.contents.runs}
         return [runs[name] for name in sorted(runs)]
 
     async def _verify(self, run: Run) -> None:
@@ -142,13 +162,13 @@ class Upkeep:
         await self._context.pace(run.size)
 
     async def _scrub(self, needs: Needs) -> None:
-        """Verify one run."""
+        """Verify the next run, starting a scrub if none is in progress. After the last run, record the time."""
         if not self._unscrubbed:
             self._unscrubbed = await self._all_runs(with_backups=True)
             if needs.listed:
                 self._sweeper.soon()  # which finds the backups whose manifests are gone
-        for run in self._unscrubbed[-1:]:
-            await self._verify(run)
+        if self._unscrubbed:
+            await self._verify(self._unscrubbed[-1])
             self._unscrubbed.pop()
             if not self._unscrubbed:
                 self._sweeper.later()
@@ -157,7 +177,8 @@ class Upkeep:
 
     async def _copy_inherited(self) -> None:
         """Copy some runs from a parent's folder, newest first. The lists go last."""
-        writer, folder = self._writer, self._writer.folder
+        writer = self._writer
+        folder = writer.folder
         if not self._uncopied:
             own = set(await names_in(folder.store, folder.data, names.OBJECT))
             self._uncopied = [run for run in await self._all_runs(with_backups=False) if run.name not in own]

@@ -1,4 +1,10 @@
-"""Writes one table's runs and manifests."""
+"""Writes one table's runs and manifests to the archive, for the table's archiver (table_archiver.py).
+
+A *run* is an immutable object of sorted rows. The table's *manifest* lists its runs, and has a *cursor* for each
+partition, which says how far its changes are archived. All writes go through the leader's *claim* on the cluster's
+folder (claim.py). After a rollback or a copy, the cluster *forks* to a new folder, and *inherits* objects from the
+former ones, its *parents*.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +40,7 @@ from trizone.dynamo.table import TableKeys
 LISTED_RUNS = 64
 """Old runs move from the manifest into lists of this length."""
 LINKS_PER_STEP = 64
+"""The most inherited runs that one call of `copy_some` links or copies."""
 
 _log = logging.getLogger(__name__)
 
@@ -43,16 +50,16 @@ class NoRoomToCopyError(Exception):
 
 
 def _essence(manifest: TableManifest) -> object:
-    """Without what changes while the table is idle."""
+    """Return the manifest's contents for a comparison, without what changes while the table is idle."""
     marks = {partition: cursor.mark for partition, cursor in manifest.cursors.items()}
     states = manifest.recovery_since, manifest.inherited, manifest.miscounted, manifest.keys, manifest.timeline
     return manifest.runs, manifest.lists, marks, states
 
 
 class TableWriter:
-    """`saved` is the last manifest known to be durable, and `spare` the one before it, which is kept too.
+    """The writer of one table's folder. Every coroutine may raise the errors of `FolderClaim`.
 
-    Every method raises as the claim does.
+    `saved` is the last manifest known to be durable, and `spare` the one before it, which is kept too.
     """
 
     def __init__(
@@ -69,7 +76,8 @@ class TableWriter:
 
     async def open(self) -> None:
         """Take over the newest manifest. Writing it again supersedes any that an earlier leader still uploads."""
-        claim, folder = self.claim, self.folder
+        claim = self.claim
+        folder = self.folder
         await claim.check()
         name, manifest, damaged = await folder.find_manifest()
         if name and not claim.knows(name):
@@ -80,23 +88,32 @@ class TableWriter:
             if await names_in(claim.store, folder.data, names.OBJECT):
                 await self.retire(claim.next_name(), b"")  # a lost manifest's objects get the grace period too
             manifest = replace(await inherited_manifest(claim, folder.table), scrubbed_at=self._now_ms())
-        self.saved, self.saved_name = manifest, name
+        self.saved = manifest
+        self.saved_name = name
         await self.save(manifest)
         self.is_open = True
 
     async def save(self, manifest: TableManifest) -> None:
-        """Replace the manifest. A cursor proves its history only to a copy that has its partition and its reader."""
+        """Write a new manifest. The saved one becomes the spare, and the old spare is deleted if this claim wrote it.
+
+        If the set of cursors changes, the claim is renewed first. A copy of the cluster can check a cursor against its
+        own log only if it has that partition and its reader, so older copies must see this manifest as foreign.
+        """
         if manifest.cursors.keys() != self.saved.cursors.keys():
             await self.claim.renew()
-        name, superseded = self.claim.next_name(), self.spare_name
+        name = self.claim.next_name()
+        superseded = self.spare_name
         await self.claim.put(self.folder.manifests + name, encode_document(replace(manifest, name=name)))
         await self.claim.check_upload()
-        self.spare, self.spare_name, self.saved, self.saved_name = self.saved, self.saved_name, manifest, name
+        self.spare = self.saved
+        self.spare_name = self.saved_name
+        self.saved = manifest
+        self.saved_name = name
         if superseded and self.claim.wrote(superseded):
             await self.claim.store.delete(self.folder.manifests + superseded)
 
     async def use_keys(self, keys: TableKeys, *, is_inheriting: bool) -> None:
-        """Encrypt with these from now on. A catalog that is rolled back to before them inherits nothing of that."""
+        """Encrypt new runs with `keys`. A cluster that is rolled back to before these keys inherits no such run."""
         await self.claim.renew()
         if self.saved.keys is not None:
             await self.save(replace(self.saved, keys=keys))
@@ -123,7 +140,7 @@ class TableWriter:
         await self.retire(self.saved_name, encode_document(replace(self.saved, name=self.saved_name)))
 
     async def delete_manifests(self) -> None:
-        """Delete the rest of an empty folder."""
+        """Delete the manifests, once the folder has nothing else."""
         for name in await names_in(self.claim.store, self.folder.manifests, names.OBJECT):
             if name <= self.saved_name:
                 await self.claim.store.delete(self.folder.manifests + name)
@@ -136,8 +153,9 @@ class TableWriter:
             _log.error("the archive's object %s of table %d is damaged or missing", name, self.folder.table)
 
     async def forget_damage(self, still_needed: Collection[str]) -> None:
-        """Drop all other objects from the list of damaged ones."""
-        if (kept := tuple(name for name in self.saved.damaged if name in still_needed)) != self.saved.damaged:
+        """Reduce the manifest's list of damaged objects to those that are `still_needed`."""
+        kept = tuple(name for name in self.saved.damaged if name in still_needed)
+        if kept != self.saved.damaged:
             await self.save(replace(self.saved, damaged=kept))
 
     @contextlib.asynccontextmanager
@@ -154,7 +172,9 @@ class TableWriter:
         """Copy the last inherited runs, and remove them from the list. Returns the bytes that this has moved."""
         size = 0
         for run in reversed(runs[-LINKS_PER_STEP:]):
-            size += 0 if await self.copy_inherited(run) else run.size
+            is_link = await self.copy_inherited(run)
+            if not is_link:
+                size += run.size
             runs.pop()
             if size >= manifests.RUN_BYTES:
                 break
@@ -162,11 +182,16 @@ class TableWriter:
 
     async def copy_inherited(self, inherited: Run | RunList) -> bool:
         """Link or copy an object of a parent's folder. Returns whether it is a link. Raises NoRoomToCopyError."""
-        claim, store, name, self.lacks_room = self.claim, self.claim.store, inherited.name, False
-        key, size = self.folder.data + name, inherited.size if isinstance(inherited, Run) else 0
+        self.lacks_room = False
+        claim = self.claim
+        store = claim.store
+        name = inherited.name
+        key = self.folder.data + name
+        size = inherited.size if isinstance(inherited, Run) else 0
         if isinstance(store, DiskStore):
             await claim.check()
-            for parent in claim.fork.parents if claim.fork else ():
+            parents = claim.fork.parents if claim.fork else ()
+            for parent in parents:
                 if await store.link(TableFolder(store, parent, self.folder.table).data + name, key):
                     return True
         if not isinstance(store, DiskStore) or await store.has_ample_room(key, size):
@@ -177,6 +202,7 @@ class TableWriter:
         raise NoRoomToCopyError
 
     async def _copy(self, inherited: Run | RunList) -> None:
+        """Read an inherited object and write it to this folder, or record that it is damaged."""
         try:
             data = await self.folder.get(inherited.name)
             if isinstance(inherited, Run):
@@ -194,8 +220,9 @@ class TableWriter:
         return run
 
     async def put_changes(self, rows: list[ChangeRow], level: int = 0) -> Run:
-        """Upload changes. The sort is stable, so each item's stay in order."""
-        builder, times = RunBuilder(), list(map(itemgetter(1), rows))
+        """Upload rows of (key, time, before, after) as one run. The sort is stable, so each item's stay in order."""
+        builder = RunBuilder()
+        times = list(map(itemgetter(1), rows))
         for block in in_blocks(sorted(rows, key=itemgetter(0))):
             builder.add(msgspec.msgpack.encode(block), block[0][0], block[-1][0])
             await asyncio.sleep(0)
@@ -208,11 +235,13 @@ class TableWriter:
         return RunList(name, sum(run.size for run in runs), sum(run.raw_size for run in runs), first, last)
 
     async def compacted(self, manifest: TableManifest) -> TableManifest:
-        """The same changes in fewer objects and a shorter manifest."""
+        """Merge small runs and move old ones into lists. Return the resulting manifest, which is not saved yet."""
         while count := runs_to_merge(manifest):
-            rows, cipher = list[ChangeRow](), await self.folder.cipher(manifest.keys)
+            rows: list[ChangeRow] = []
+            cipher = await self.folder.cipher(manifest.keys)
             for run in manifest.runs[-count:]:
-                async for block in self.folder.rows(run, await self.folder.index(run, cipher), CHANGES, cipher):
+                index = await self.folder.index(run, cipher)
+                async for block in self.folder.rows(run, index, CHANGES, cipher):
                     rows += block
             merged = await self.put_changes(rows, manifest.runs[-1].level + 1)
             manifest = replace(manifest, runs=(*manifest.runs[:-count], merged))
