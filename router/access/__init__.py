@@ -7,5 +7,6 @@ Invariants:
   catalog, since the table may have a resource policy.
 - Only the guard knows the auth mode. In `warn` mode it counts and logs refusals instead of raising them.
 
-Read `guard.py` first, then `authorization.py` and `permissions.py`.
+Read `guard.py` first, then `authorization.py` and `permissions.py`. Signatures and access keys are implemented in
+`trizone/cluster/security/`, and the policy language in `trizone/dynamo/access/`.
 """

@@ -26,25 +26,25 @@ class Need(Enum):
 
 
 class AccessRequest(NamedTuple):
-    """An `action` such as "dynamodb:GetItem" on the ARN `resource`. `table` names the resource's table, or is "".
-    `exists` is False if the request creates that table. `is_known` is False if the resource is a catalog record that
-    this router lacks, or has another name that only `look_up` finds.
-
-    `tags` are the resource's, unless it belongs to `table`, and `region` is its region if that is not the request's.
-    `look_up` reads what the catalog does not tell, and returns the accesses that take this one's place.
-    """
+    """An `action` such as "dynamodb:GetItem" on the ARN `resource`. `router/access/` checks it against the policies."""
 
     action: str
     resource: str
     table: str = ""
+    """The name of the resource's table, if it has one."""
     details: Details = lambda _table, _wanted: {}
     exists: bool = True
+    """False if the request creates that table."""
     is_known: bool = True
+    """False if the resource is a catalog record that this router lacks, or has a name that only `look_up` finds."""
     need: Need = Need.REQUIRED
     tags: Mapping[str, str] = {}
+    """The resource's tags, unless it belongs to `table`."""
     region: str = ""
+    """The resource's region, if that is not the request's."""
     look_up: Callable[[RequestContext], Awaitable[list[AccessRequest]]] | None = None
+    """Reads what the catalog does not tell, and returns the access requests that take this one's place."""
 
 
 Permissions = Callable[[str, dict[str, Any], Arns], Iterator[AccessRequest]]
-"""From an operation's name and a request of its shape. Raises ApiError if the request is malformed."""
+"""Yields what a request needs, given its operation's name and a body of that shape. Raises ApiError if malformed."""

@@ -1,5 +1,8 @@
 """An AWS API as a value: its signing name, its protocol, and the facts about each operation.
 
+An operation's *shape* describes its input in AWS's service model. Its *planner* turns a request into a plan
+(`plan.py`), which the gateway executes.
+
 A new API is a folder in `apis/` that defines an `Api`, and one entry in `apis/registry.py`.
 """
 
@@ -75,24 +78,24 @@ class ApiProtocol(Protocol):
     def target_prefix(self) -> str: ...
 
     def resolve(self, request: HttpRequest) -> str | None:
-        """The operation's name, which may be unknown. None if the request is not for this API."""
+        """Return the operation's name, which may be unknown. None if the request is not for this API."""
         ...
 
     def decode(self, request: HttpRequest, shape: OperationShape) -> dict[str, Any]:
-        """The operation's input, before validation. Raises ApiError."""
+        """Return the operation's input, before validation. Raises ApiError."""
         ...
 
     def encode(self, result: bytes, shape: OperationShape, request_id: str) -> HttpResponse:
-        """The response for the JSON that a plan has returned."""
+        """Return the response for the JSON that a plan has returned."""
         ...
 
     def encode_error(self, error: ApiError, request_id: str, arns: Arns) -> HttpResponse:
-        """The response for an error."""
+        """Return the response for an error."""
         ...
 
 
 class Api(msgspec.Struct, frozen=True, eq=False):
-    """`shapes` has every operation of the service model, and `specs` the implemented ones."""
+    """One AWS API. `shapes` has every operation of the service model, and `specs` the implemented ones."""
 
     signing_name: str
     protocol: ApiProtocol
@@ -101,11 +104,11 @@ class Api(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def prefix(self) -> str:
-        """Starts its operations' names in metrics and logs, because several APIs have a TagResource."""
+        """The prefix of its operations' names in metrics and logs, because several APIs have a TagResource."""
         return "" if self.signing_name == SERVICE else f"{self.signing_name}:"
 
     def operation(self, name: str) -> Operation:
-        """Raises KeyError unless it is implemented."""
+        """Return the operation of this name. Raises KeyError unless it is implemented."""
         spec = self.specs[name]
         may_write = not name.startswith(_READING)
         stores_time = may_write and (spec.plane == "control" or spec.group == "transaction")
@@ -127,20 +130,21 @@ class Operation(msgspec.Struct, frozen=True, eq=False):
     """Whether it is an administrative change, which gets a line in the audit log."""
 
     def permissions(self, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-        """For a request that has passed shape validation. Raises ApiError if it is malformed."""
+        """Yield the permissions that a request of a valid shape needs. Raises ApiError if it is malformed."""
         return self.spec.permissions(self.name, body, arns)
 
 
 def operations_by_name(apis: Iterable[Api]) -> Mapping[str, Operation]:
-    """The implemented operations, by their names with the API's prefix."""
+    """Return the implemented operations, by their names with the API's prefix."""
     return _lazily({api.prefix + name: (api, name) for api in apis for name in api.specs})
 
 
 def operations_by_target(apis: Iterable[Api]) -> Mapping[bytes, Operation]:
-    """The implemented operations that have an X-Amz-Target."""
+    """Return the implemented operations that have an X-Amz-Target, by that header's value."""
     prefixes = {api: api.protocol.target_prefix for api in apis if api.protocol.target_prefix}
     return _lazily({f"{prefix}.{name}".encode(): (api, name) for api, prefix in prefixes.items() for name in api.specs})
 
 
 def _lazily(names: Mapping[AnyStr, tuple[Api, str]]) -> Mapping[AnyStr, Operation]:
+    """Return a mapping that builds each operation from its API and name on first use."""
     return LazyMapping(names, lambda key: Api.operation(*names[key]))

@@ -1,4 +1,8 @@
-"""The router's copy of the catalog, in which requests find their tables by name or ARN."""
+"""The router's copy of the catalog, in which requests find their tables by name or ARN.
+
+A table is *locked* while its encryption key cannot be used. *Faults* are failures that a user injects to test an
+application (`router/faults/`); two of them change what a lookup finds.
+"""
 
 from __future__ import annotations
 
@@ -26,31 +30,34 @@ class RouterCatalog(CatalogClient):
     """The TableIds of the tables that the fault slow-table keeps CREATING."""
 
     def find(self, name: str) -> Table | None:
-        """The table of this name or ARN that can be read and written; None when there is none, or none yet."""
+        """Return the table of this name or ARN, or None if it is missing, or being created, loaded or deleted."""
         table = self._topology.table_named(table_name(name))
         if table is None or table.status in _UNUSABLE or table.loading or table.table_id in self.creating:
             return None
         return table
 
     def table(self, name: str) -> Table:
-        """The table of this name or ARN that can be read and written. Raises ApiError."""
+        """Return the table of this name or ARN. Raises ApiError if `find` finds none, or if it is locked."""
         table = self.find(name)
         if table is None:
             raise resource_not_found()
         return self.check_key(table)
 
     def key_refusal(self, table: Table) -> KeyRefusal | None:
-        """Why the table is locked, by its key service or by a fault."""
+        """Return why the table is locked, by its key service or by a fault; None if it is not."""
         if table.key_refusal or not self.disabled_keys or not table.name:
             return table.key_refusal
-        if (since := self.disabled_keys.get(table.name, self.disabled_keys.get(None))) is None:
+        since = self.disabled_keys.get(table.name, self.disabled_keys.get(None))
+        if since is None:
             return None
         key = table.sse_key or (table.encryption.master if table.encryption else AWS_KEY)
         return KeyRefusal(since, kms_error_text(DISABLED, f"{key} is disabled."))
 
     def check_key(self, table: Table) -> Table:
-        """The table, unless it is locked. Raises TableLockedError."""
-        if (table.key_refusal or self.disabled_keys) and (refusal := self.key_refusal(table)):
+        """Return the table, or raise TableLockedError if it is locked."""
+        if not (table.key_refusal or self.disabled_keys):
+            return table
+        if refusal := self.key_refusal(table):
             if table.key_refusal and self.watching:  # no node is asked, so none would show that the watch has stalled
                 self._refresh_soon()
             raise TableLockedError(refusal.message)

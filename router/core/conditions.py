@@ -1,4 +1,7 @@
-"""Conditions and updates as they go to the storage node."""
+"""Builds the protobuf messages that carry a request's conditions, updates and writes to a storage node.
+
+`body` is the client's decoded request, and `compiled` has its parsed expressions.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from trizone.dynamo.values import Item, dump
 
 
 def wire_condition(compiled: Compiled, body: dict[str, Any]) -> storage_pb2.Condition | None:
-    """The condition among the compiled expressions of `body`; None if there is none."""
+    """Return the message for the request's condition; None if there is none."""
     if compiled.condition is None:
         return None
     return storage_pb2.Condition(
@@ -25,7 +28,7 @@ def wire_condition(compiled: Compiled, body: dict[str, Any]) -> storage_pb2.Cond
 
 
 def wire_update(row: bytes, key: Item, compiled: Compiled, body: dict[str, Any]) -> storage_pb2.Update:
-    """The update of the item with this row key and key attributes, by the compiled expressions of `body`."""
+    """Return the message that updates one item. `row` is its encoded key, and `key` has its key attributes."""
     update = storage_pb2.Update()
     update.key = row
     update.key_attributes = dump(key)
@@ -44,7 +47,7 @@ def wire_update(row: bytes, key: Item, compiled: Compiled, body: dict[str, Any])
 def wire_action(
     write: PlainPut | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete | storage_pb2.Check,
 ) -> storage_pb2.Action:
-    """Wrap a write as an action of a transaction or a journal."""
+    """Wrap a write as an action of a transaction, or of a strongly consistent global table's journal."""
     if isinstance(write, storage_pb2.Update):
         return storage_pb2.Action(update=write)
     if isinstance(write, storage_pb2.Delete):
@@ -55,6 +58,6 @@ def wire_action(
 
 
 def check_return_values(body: dict[str, Any]) -> None:
-    """PutItem and DeleteItem return the old item or nothing. Raises ValidationException."""
+    """Check that a PutItem or DeleteItem asks for the old item or for nothing. Raises ValidationException."""
     if body.get("ReturnValues", "NONE") not in ("NONE", "ALL_OLD"):
         raise request_validation("ReturnValues can only be ALL_OLD or NONE")

@@ -14,13 +14,16 @@ GIGABYTE = 1 << 30
 
 
 def is_brief(body: dict[str, Any]) -> bool:
-    """Whether a request asks for neither. The node then need not work out what its indexes and vectors cost."""
+    """Return whether a request asks for neither consumed capacity nor item collection metrics.
+
+    The node then need not work out what its indexes and vectors cost.
+    """
     asked = body.get("ReturnConsumedCapacity", "NONE"), body.get("ReturnItemCollectionMetrics", "NONE")
     return asked == ("NONE", "NONE")
 
 
 def consumed(table: Table, cost: Cost, detail: str) -> dict[str, Any]:
-    """One table's `ConsumedCapacity`; `detail` is ReturnConsumedCapacity, TOTAL or INDEXES."""
+    """Return one table's `ConsumedCapacity`; `detail` is ReturnConsumedCapacity, TOTAL or INDEXES."""
     capacity: dict[str, Any] = {"TableName": table.name, "CapacityUnits": cost.total}
     if detail == "INDEXES":
         capacity["Table"] = {"CapacityUnits": cost.table}
@@ -37,27 +40,29 @@ def consumed(table: Table, cost: Cost, detail: str) -> dict[str, Any]:
 
 
 def consumed_member(table: Table, cost: Cost, detail: str | None) -> bytes:
-    """`,"ConsumedCapacity":{…}` for an answer's body, empty unless it was asked for. As `consumed`."""
+    """Return `,"ConsumedCapacity":{…}` for `body_of`, or nothing unless `detail` asks for it."""
     if detail is None or detail == "NONE":
         return b""
     return b',"ConsumedCapacity":' + orjson.dumps(consumed(table, cost, detail))
 
 
 def collection(table: Table, key: Item, size: int) -> dict[str, Any]:
-    """The `ItemCollectionMetrics` of the collection that `key`'s item belongs to, of `size` DynamoDB's bytes with its
-    entries in local indexes."""
+    """Return the `ItemCollectionMetrics` of the items that share `key`'s partition key.
+
+    `size` is their bytes as DynamoDB counts them, including their entries in local indexes.
+    """
     name = table.keys.hash[0]
     low = float(size // GIGABYTE)
     return {"ItemCollectionKey": {name: key[name]}, "SizeEstimateRangeGB": (low, low + 1)}
 
 
 def collection_member(table: Table, key: Item, size: int, wanted: str | None) -> bytes:
-    """`,"ItemCollectionMetrics":{…}`: for SIZE, and only where the table has local indexes. As `collection`."""
+    """Return `,"ItemCollectionMetrics":{…}` for `body_of`, if SIZE is `wanted` and the table has local indexes."""
     if wanted != "SIZE" or not table.local_indexes:
         return b""
     return b',"ItemCollectionMetrics":' + orjson.dumps(collection(table, key, size))
 
 
 def body_of(*members: bytes) -> bytes:
-    """A JSON object of members that each begin with a comma, or are empty."""
+    """Return a JSON object of members that each begin with a comma, or are empty."""
     return b"{" + b"".join(members)[1:] + b"}"

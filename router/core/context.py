@@ -1,4 +1,8 @@
-"""The request context that an operation gets in addition to the body."""
+"""Defines the context that the gateway gives an operation together with the request's body.
+
+The context also derives *operation ids*, by which a partition recognises a write that is sent again. And it runs
+*steps*: long computations, written as generators, that a large request interrupts so that others are served.
+"""
 
 from __future__ import annotations
 
@@ -37,18 +41,16 @@ def _without_gateway(*_: object) -> NoReturn:
 
 
 class RequestContext(msgspec.Struct, kw_only=True):
-    """One request, and the parts of the router that carry it out.
-
-    `account` is the access key or "", `invocation_id` the SDK's `amz-sdk-invocation-id` or "", `body_crc` the CRC-32 of
-    the body (0 without an invocation id, for only operation ids need it), `host` the Host header. `invoke`
-    runs another operation for the same `caller`: see `Gateway.invoke`. `background` owns work that outlasts a request.
-    """
+    """One request, and the parts of the router that carry it out."""
 
     request_id: str = ""
     operation: str = ""
     account: str = ""
+    """The request's access key, if it has one."""
     invocation_id: str = ""
+    """The SDK's header `amz-sdk-invocation-id`, which is the same in all attempts at a request."""
     body_crc: int = 0
+    """The CRC-32 of the body. It is 0 without an invocation id, because only operation ids need it."""
     catalog: RouterCatalog
     executor: CallRunner
     clock: Clock
@@ -57,15 +59,20 @@ class RequestContext(msgspec.Struct, kw_only=True):
     account_id: str = DEFAULT_ACCOUNT_ID
     """The account in every ARN: a cluster has one."""
     host: str = ""
+    """The Host header."""
     settings: RouterSettings
     strict_rules: frozenset[StrictRule] = frozenset()
     """The rules that the setting `strict` has turned on."""
     storage: ObjectStorage
     unlock: Unlock
+    """Returns the cipher for a table's wrapped keys, to read its encrypted backups."""
     check_in_replica: Callable[[str, dict[str, Any], Principal | None, Table | None], None] = _without_gateway
+    """Authorizes an operation on a global table's replica in another region."""
     caller: Principal | None = None
     invoke: Callable[[str, dict[str, Any], Principal | None, str, bool], Awaitable[bytes]] = _without_gateway
+    """Runs another operation for the same `caller`: see `Gateway.invoke`."""
     background: Tasks
+    """The owner of work that outlasts a request."""
     steps: StepRunner
     is_large: bool = False
     """Whether the body is so large that other requests are served between the steps of its planning."""
@@ -79,7 +86,7 @@ class RequestContext(msgspec.Struct, kw_only=True):
     """Not 0 for an SDK's first attempt at a write. It differs between requests, even if their invocation ids do not."""
     is_retry: bool = False
     """Whether the SDK has given this attempt at a write another number than 1."""
-    _once: bytes = b""
+    _once: bytes = b""  # the cached result of `_source`
 
     def plan_in_steps(self, steps: Steps[Plan]) -> Plan:
         """Return the plan that the steps make, or for a large request one that runs them later. Raises ApiError."""
@@ -90,11 +97,11 @@ class RequestContext(msgspec.Struct, kw_only=True):
         return await self.steps.run(steps) if self.is_large else at_once(steps)
 
     def new_id(self) -> str:
-        """The UUID of a new table or mapping."""
+        """Return the UUID of a new table or mapping."""
         return self.fixed_id or str(UUID(bytes=self.random.bytes(16), version=4))
 
     def operation_id(self, index: int = 0) -> int:
-        """The id by which a partition deduplicates a retried write; never 0. `index` distinguishes batch members.
+        """Return the id by which a partition deduplicates a retried write; never 0. `index` numbers batch members.
 
         An SDK retry has the same invocation id and body, so it gets the same operation id on any router. Without an
         invocation id, it is derived from the unique request id.
@@ -106,14 +113,15 @@ class RequestContext(msgspec.Struct, kw_only=True):
         return int.from_bytes(hashed.digest(), "big") or 1
 
     def without_invocation_id(self) -> RequestContext:
-        """A copy whose writes share no operation id with the SDK's other attempts."""
+        """Return a copy whose writes share no operation id with the SDK's other attempts."""
         return msgspec.structs.replace(self, invocation_id="", tag=0, is_retry=False, _once=b"")
 
     def with_invocation_id(self, invocation_id: str) -> RequestContext:
-        """A copy whose operation ids derive from this invocation id."""
+        """Return a copy whose operation ids derive from this invocation id."""
         return msgspec.structs.replace(self, invocation_id=invocation_id, _once=b"")
 
     def _source(self) -> bytes:
+        """Return the bytes that identify the request, from which its operation ids are hashed."""
         if not self.invocation_id:
             return self.request_id.encode()
         parts = (self.account, self.invocation_id, self.operation, str(self.body_crc))

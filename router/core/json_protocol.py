@@ -18,9 +18,12 @@ from trizone.router.core.json_steps import JsonPieces
 LARGE_BYTES: Final = 32 << 10
 """A larger body is decoded and planned in steps. A batch of 25 items of 1 KB is smaller."""
 VALUES_MAX: Final = 3_500_000
-"""A batch of 16 MB whose items are lists of one-digit numbers has 3.4 million."""
+"""The most JSON values in a request. A batch of 16 MB whose items are lists of one-digit numbers has 3.4 million."""
 MEMBERS_MAX: Final = 100_000
-"""Of all lists and maps outside items and attribute values. A transaction of 100 expressions of 4 KB has fewer."""
+"""The most members in all lists and maps outside items and attribute values.
+
+A transaction of 100 expressions of 4 KB has fewer.
+"""
 
 
 _WITH_CAPITAL_MESSAGE: Final = frozenset(
@@ -41,6 +44,7 @@ class JsonProtocol:
         self.target_prefix = target_prefix
 
     def resolve(self, request: HttpRequest) -> str | None:
+        """Return the operation that X-Amz-Target names, or None if the request is not for this API."""
         prefix, _, name = request.headers.get(b"x-amz-target", b"").decode("latin-1").partition(".")
         return name if request.method == b"POST" and prefix == self.target_prefix else None
 
@@ -57,9 +61,10 @@ class JsonProtocol:
     @staticmethod
     def decode_large(text: bytes, shape: OperationShape, pieces: JsonPieces) -> Steps[dict[str, Any]]:
         """Decode a body of any size in steps, leaving its parts in `pieces`. Raises ApiError."""
-        marks = (yield from map_steps(count_marks, slices(text))) if len(text) > VALUES_MAX else ()
-        if sum(marks) > VALUES_MAX and has_more_values(text, VALUES_MAX):
-            raise validation(f"The request has more than {VALUES_MAX:,} JSON values; send fewer items at once")
+        if len(text) > VALUES_MAX:
+            marks = yield from map_steps(count_marks, slices(text))  # punctuation, a cheap upper bound on the values
+            if sum(marks) > VALUES_MAX and has_more_values(text, VALUES_MAX):
+                raise validation(f"The request has more than {VALUES_MAX:,} JSON values; send fewer items at once")
         try:
             body = yield from pieces.decode(text)
         except orjson.JSONDecodeError:
@@ -75,7 +80,10 @@ class JsonProtocol:
 
     @staticmethod
     def encode_error(error: ApiError, request_id: str, arns: Arns) -> HttpResponse:
-        """As on DynamoDB, the message's key has a capital in serialization errors and where the model says so."""
+        """Return the response for an error.
+
+        As on DynamoDB, the message's key has a capital in serialization errors and where the service model says so.
+        """
         body: dict[str, Any] = {"__type": error.qualified_type}
         if error.message:
             body["Message" if error.type in _WITH_CAPITAL_MESSAGE else "message"] = error.message

@@ -1,5 +1,7 @@
 """Decodes, encodes and frees large JSON values in steps. Pure.
 
+The functions are generators, and at each `yield` the router may serve other requests (`cluster/runtime/steps.py`).
+
 msgspec finds where the members of a list or object end, without building them. orjson decodes every member, so the
 result is what `orjson.loads` makes of the whole text.
 """
@@ -23,7 +25,7 @@ PIECE_COMMAS = 16_000
 SPARSE_BYTES = 1 << 20
 """A text up to this size is not divided if it has at most `PIECE_COMMAS`. It is mostly strings, which are cheap."""
 DEPTH_MAX: Final = 12
-"""Each level reads its text again. The list in an attribute of a batch's item is at level 7."""
+"""Deeper values are not divided, since each level reads its text again. A list in a batch's item is at level 7."""
 NAMES_MAX: Final = 256
 """An object with more members is decoded at once, since each costs several microseconds here."""
 
@@ -35,7 +37,7 @@ _members_of = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class JsonPieces:
-    """Decodes a text in pieces, and keeps them alive, since freeing them all at once would be a long turn too."""
+    """Decodes a text in pieces, and keeps them alive, since freeing them all at once would block for long too."""
 
     def __init__(self) -> None:
         self._pieces: list[object] = []  # each after its parts
@@ -56,6 +58,7 @@ class JsonPieces:
             yield
 
     def _value(self, text: memoryview, depth: int) -> Steps[Any]:
+        """Decode a value that is nested `depth` deep: in pieces if it is a costly list or object, else at once."""
         opening = _OPENING.match(text)
         if opening is None or depth >= DEPTH_MAX or not _is_costly(text):
             value = _decoded(text, depth)
@@ -68,13 +71,15 @@ class JsonPieces:
         return value
 
     def _list(self, text: memoryview, depth: int) -> Steps[list[Any]]:
+        """Decode a list, with about `PIECE_BYTES` of its elements in each step."""
         elements = _elements_of(text)
         yield
         offsets = [0, *accumulate(map(len, elements))]
         values: list[Any] = []
-        while (first := len(values)) < len(elements):
+        while len(values) < len(elements):
+            first = len(values)
             end = bisect(offsets, offsets[first] + PIECE_BYTES) - 1
-            if end <= first + 1:
+            if end <= first + 1:  # a single element, which may have to be divided itself
                 values.append((yield from self._value(memoryview(elements[first]), depth + 1)))
             else:
                 piece = _decoded(b"[%b]" % b",".join(elements[first:end]), depth)
@@ -96,7 +101,7 @@ class JsonPieces:
             separator = _matched(_SEPARATOR, text, end)
             values[orjson.loads(name[1])] = yield from self._value(text[name.end() : end], depth + 1)
             at = separator.end()
-        if not separator[1]:
+        if not separator[1]:  # no closing brace: the text has more members than msgspec's dictionary
             raise ValueError("a name is repeated")
         return values
 
@@ -106,6 +111,7 @@ def _is_costly(text: memoryview) -> bool:
 
 
 def _matched(pattern: re.Pattern[bytes], text: memoryview, at: int) -> re.Match[bytes]:
+    """Return the match at `at`. Raises ValueError if there is none: a repeated name has shifted the offsets."""
     if (match := pattern.match(text, at)) is None:
         raise ValueError("a name is repeated")
     return match

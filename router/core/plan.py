@@ -1,4 +1,8 @@
-"""Execution plans: the only thing that operations return to the gateway. Pure."""
+"""Execution plans: the only thing that operations return to the gateway. Pure.
+
+An operation validates its request, and describes the remaining work as a plan, which the gateway executes. A `Call` is
+a request to one partition. The *executor* sends it, and retries after a *refusal*, such as that of a former leader.
+"""
 
 from __future__ import annotations
 
@@ -66,11 +70,11 @@ class Caller(Protocol):
     """The awaitable methods of the request executor."""
 
     async def call(self, call: Call) -> storage_pb2.Reply:
-        """The reply, never a refusal. Raises ApiError."""
+        """Send the call and return its reply, never a refusal. Raises ApiError."""
         ...
 
     async def call_all(self, calls: Sequence[Call]) -> list[storage_pb2.Reply | ApiError]:
-        """The result of each call, in order."""
+        """Send all calls, and return the reply or error of each, in order."""
         ...
 
 

@@ -1,4 +1,4 @@
-"""Who sent a request, and under which circumstances."""
+"""Describes who sent a request, and under which circumstances, for its authorization in `router/access/`."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class ConditionContext(NamedTuple):
 
 
 class Principal(NamedTuple):
-    """The sender of a request. `account` is None if authentication failed, which only `warn` allows."""
+    """The sender of a request. `account` is None if authentication failed, which only auth mode `warn` allows."""
 
     access_key: str
     account: Account | None

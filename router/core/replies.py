@@ -18,14 +18,14 @@ _RETURN_OPTIONS = frozenset({"ReturnValues", "ReturnConsumedCapacity", "ReturnIt
 
 
 def retryable(error: ApiError) -> bool:
-    """Whether a batch's member that met this error may come back as unprocessed, for the client to try again."""
+    """Return whether a batch's member that met this error may come back as unprocessed, for the client to retry."""
     if error.type in CONFLICTS or isinstance(error, ThrottledError):
         return True
     return error.status >= 500 and not isinstance(error, StalePlanError)
 
 
 def write_body(reply: storage_pb2.Reply, body: dict[str, Any], table: Table, key: Item) -> bytes:
-    """The answer to a PutItem, UpdateItem or DeleteItem `body`. Raises ApiError for a failed condition and the like."""
+    """Return the response to a PutItem, UpdateItem or DeleteItem `body`. Raises ApiError if the write failed."""
     if reply.HasField("failure"):
         raise error_of(reply.failure)
     if _RETURN_OPTIONS.isdisjoint(body):

@@ -1,4 +1,7 @@
-"""Estimates a request's flow and weight (`fair_queue`) from its bytes. Pure.
+"""Estimates a request's flow and weight from its bytes, for `router/queueing/fair_queue.py`. Pure.
+
+The requests of one operation on one table form a *flow*, and flows take turns. A request's *weight* is an estimate, in
+bytes, of the memory and work that it takes.
 
 A waiting request is not decoded, since that can take twenty times its size. The estimate only orders requests, so an
 unusual spelling of the JSON changes no result.
@@ -13,11 +16,14 @@ from typing import Final, NamedTuple
 from trizone.cluster.runtime.steps import Steps, map_steps, slices
 
 WEIGHT_MIN: Final = 32 << 10
-"""A flow runs 256 small requests at once."""
+"""The weight of a small request. A flow runs 256 such requests at once."""
 VALUE_WEIGHT: Final = 128
-"""Of one JSON object. Many small attributes cost far more than one long string of their size."""
+"""The weight of one JSON object. Many small attributes cost far more than one long string of their size."""
 MEMBER_WEIGHT: Final = 8 << 10
-"""Of one statement, or one item of a transaction. Those of a batch weigh less, because they share calls to nodes."""
+"""The weight of a statement, or of a transaction's item. A batch's items weigh less: they share calls to nodes."""
+COUNTED_MEMBERS_MAX: Final = 100
+TARGET_BYTES_MAX: Final = 100
+"""A flow's name keeps this much of the header X-Amz-Target."""
 SAMPLE_BYTES: Final = 64 << 10
 """Only the beginning of a larger body is counted, and only its two ends are searched for the table."""
 WHOLE_COUNT_BYTES: Final = 1 << 20
@@ -46,17 +52,20 @@ FEW_CALLS: Final = Weight(has_few_calls=True)
 
 
 def flow_and_weight(target: bytes, weight: Weight, body: bytes) -> tuple[Hashable, int]:
-    """The name of the request's flow, and its weight. Large bodies have a flow of their own, so small ones pass."""
+    """Return the name of the request's flow, and its weight. Large bodies have their own flow, so small ones pass."""
     table, member, weight_min, member_weight, _ = weight
-    size, sample = len(body), body[:SAMPLE_BYTES]
+    size = len(body)
+    sample = body[:SAMPLE_BYTES]
     found = table.search(sample)
     counted = VALUE_WEIGHT * sample.count(b"{")
     if member:
-        counted += member_weight * min(sample.count(member), 100)
-    if is_large := size > SAMPLE_BYTES:
+        counted += member_weight * min(sample.count(member), COUNTED_MEMBERS_MAX)
+    is_large = size > SAMPLE_BYTES
+    if is_large:
         found = found or table.search(body, size - SAMPLE_BYTES)
         counted = counted * size // SAMPLE_BYTES
-    return (target[:100], found[1] if found else b"", is_large), max(weight_min, size + counted)
+    flow = (target[:TARGET_BYTES_MAX], found[1] if found else b"", is_large)
+    return flow, max(weight_min, size + counted)
 
 
 def flow_and_whole_weight(target: bytes, weight: Weight, body: bytes) -> Steps[tuple[Hashable, int]]:

@@ -16,7 +16,7 @@ from typing import Final, Generic, TypeVar
 
 FLOW_WEIGHT: Final = 8 << 20
 TURN_WEIGHT: Final = 4 << 20
-"""What is started in one iteration of the event loop."""
+"""The total weight that is started in one iteration of the event loop."""
 LIGHT_WEIGHT_MAX: Final = 64 << 10
 LIGHT_POOL: Final = 256 << 20
 """Light requests hold far less memory than their weight, which mostly stands for work."""
@@ -32,18 +32,23 @@ one partition and must not hold up the others, so it stops counting against its 
 WAITING_BYTES_MAX: Final = 96 << 20
 """The memory of all waiting requests. One flow gets half of it, and a fifth is kept for flows without a queue."""
 FLOWS_KEPT: Final = 4_096
+"""Idle flows are forgotten once there are this many flows."""
 
 _Request = TypeVar("_Request")
 
 
 @dataclass(slots=True, eq=False)
 class _Pool:
+    """The limit on the weight of all light, or all heavy, requests in flight."""
+
     limit: int
     used: int = 0
 
 
 @dataclass(slots=True, eq=False)
 class _Flow(Generic[_Request]):
+    """The requests of one operation on one table. `used` is the weight of those in `running`."""
+
     waiting: deque[Ticket[_Request]] = field(default_factory=deque)
     waiting_bytes: int = 0
     running: dict[Ticket[_Request], None] = field(default_factory=dict)  # oldest first, without the stuck ones
@@ -54,13 +59,16 @@ class _Flow(Generic[_Request]):
     newest_ended: float = -inf  # when the youngest of the ended requests started
 
     def is_stuck(self, ticket: Ticket[_Request], now: float) -> bool:
-        return max(self.newest_ended - ticket.since, now - max(self.ended_at, ticket.since)) >= STUCK_SECONDS
+        overtaken_by_s = self.newest_ended - ticket.since
+        without_progress_s = now - max(self.ended_at, ticket.since)
+        return max(overtaken_by_s, without_progress_s) >= STUCK_SECONDS
 
 
 @dataclass(slots=True, eq=False)
 class Ticket(Generic[_Request]):
-    """A request in the queue. `size` is the memory that it holds while it waits; `since` is when it began to wait or to
-    run.
+    """A request in the queue.
+
+    `size` is the memory that it holds while it waits, and `since` is when it began to wait or to run.
     """
 
     request: _Request
@@ -71,7 +79,7 @@ class Ticket(Generic[_Request]):
 
 
 class FairQueue(Generic[_Request]):
-    """Every ticket that `take` returns must be passed to `finish`."""
+    """The waiting and running requests of all flows. Every ticket that `take` yields must be passed to `finish`."""
 
     def __init__(self) -> None:
         self.waiting = 0
@@ -79,7 +87,8 @@ class FairQueue(Generic[_Request]):
         self._flows: dict[Hashable, _Flow[_Request]] = {}
         self._flows_max = FLOWS_KEPT
         self._turns: dict[_Flow[_Request], None] = {}  # the flows with waiting requests
-        self._light, self._heavy = _Pool(LIGHT_POOL), _Pool(HEAVY_POOL)
+        self._light = _Pool(LIGHT_POOL)
+        self._heavy = _Pool(HEAVY_POOL)
 
     def add(self, request: _Request, flow_name: Hashable, size: int, weight: int, since: float) -> bool:
         """Queue a request. Returns False if there is no room for it."""
@@ -99,11 +108,12 @@ class FairQueue(Generic[_Request]):
     def take(
         self, now: float, *, replies_pile_up: bool = False, light_only: bool = False
     ) -> Iterator[tuple[Ticket[_Request], float]]:
-        """The requests to start now, each with the seconds that it has waited. The caller may stop at any one.
+        """Yield the requests to start now, each with the seconds that it has waited. The caller may stop at any one.
 
         While `replies_pile_up`, a flow runs one heavy request at a time.
         """
-        room, flows = TURN_WEIGHT, deque(self._turns)
+        room = TURN_WEIGHT
+        flows = deque(self._turns)
         while flows and room > 0:
             flow = flows.popleft()
             weight = max(flow.waiting[0].weight, flow.reply_bytes)
@@ -115,22 +125,24 @@ class FairQueue(Generic[_Request]):
                 continue
             ticket = self._pop(flow)
             waited = now - ticket.since
-            ticket.weight, ticket.since = weight, now
+            ticket.weight = weight
+            ticket.since = now
             flow.running[ticket] = None
             flow.in_flight += 1
             flow.used += weight
             pool.used += weight
             room -= weight
             if flow.waiting:
-                self._turns[flow] = self._turns.pop(flow)
+                self._turns[flow] = self._turns.pop(flow)  # move it to the end
                 flows.append(flow)
             yield ticket, waited
 
     def finish(self, ticket: Ticket[_Request], reply_bytes: int | None, now: float) -> None:
-        """The request has ended. `reply_bytes` is None if its reply says nothing about the next ones."""
+        """Release an ended request's weight. `reply_bytes` is None if its reply says nothing about the next ones."""
         flow = ticket.flow
         flow.in_flight -= 1
-        flow.ended_at, flow.newest_ended = now, max(flow.newest_ended, ticket.since)
+        flow.ended_at = now
+        flow.newest_ended = max(flow.newest_ended, ticket.since)
         self._pool(ticket.weight).used -= ticket.weight
         if ticket in flow.running:
             del flow.running[ticket]

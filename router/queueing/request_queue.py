@@ -7,6 +7,8 @@ Connections call `RequestQueue.add`, and a request takes one of two ways:
 - While the router is *calm*, that is, has little to do, a small and simple request bypasses that queue, which saves it
   a twentieth of its CPU. It still waits until the event loop has read all ready connections: requests that are handled
   back to back, without socket reads in between, take about a tenth less of the router's CPU.
+
+Until it starts, a request with a large body also holds room in the *intake*, the HTTP server's memory for such bodies.
 """
 
 from __future__ import annotations
@@ -31,7 +33,8 @@ REQUESTS_MAX: Final = 32
 """Once this many requests have bypassed the fair queue, they start without further delay, so that nodes get work."""
 SMALL_BYTES: Final = 4 << 10
 """A request with a larger body never bypasses the fair queue."""
-CALM_CALLS, CALM_REQUESTS = 192, 128
+CALM_CALLS = 192
+CALM_REQUESTS = 128
 """Below these numbers of calls in flight and of requests in one iteration, the router is calm."""
 REQUEST_BYTES: Final = 2 << 10
 """The memory of a waiting request besides its body and headers."""
@@ -92,7 +95,8 @@ class RequestQueue:
 
     def add(self, request: HttpRequest, respond: Respond) -> None:
         """Schedule the request for the next iteration of the event loop, or for its turn in the fair queue."""
-        requests, headers = self._bypassing, request.headers
+        requests = self._bypassing
+        headers = request.headers
         if not requests:  # decided once for each batch of bypassing requests
             self._is_calm = (
                 self._handled < CALM_REQUESTS and self._calls_in_flight() < CALM_CALLS and not self._replies.is_full
@@ -174,7 +178,9 @@ class RequestQueue:
     def _run_turn(self) -> None:
         """Start the requests that the fair queue admits now, for at most `TURN_MAX_S`."""
         self._is_turn_scheduled = False
-        began, has_started, replies = self._clock.boottime(), False, self._replies
+        began = self._clock.boottime()
+        has_started = False
+        replies = self._replies
         for ticket, waited in self.fair.take(began, replies_pile_up=replies.is_full, light_only=replies.is_overfull):
             self._start_ticket(ticket, waited)
             has_started = True

@@ -1,5 +1,9 @@
 """Takes the writes and consistent reads of a table with strong consistency to the replicator that owns its journal.
 
+Such a global table orders its writes in a *journal*, a log that its regions share. In each region one *replicator*
+process, the *owner*, serves it. A *barrier* is a request without a write, which is answered once this region has
+applied all writes that were acknowledged before it.
+
 A write is sent once. If the stream breaks before the reply, its outcome is unknown. A read first waits for a barrier,
 which is sent again freely, and then goes to its partition as any other.
 """
@@ -28,7 +32,9 @@ from trizone.router.core.conditions import wire_action
 METHOD: Final = "Replicator/Strong"
 SWEEP_SECONDS: Final = 0.25
 REMEMBERED_MAX: Final = 20_000
+"""The number of results in each of the two generations that are remembered."""
 REMEMBERED_BYTES_MAX: Final = 1 << 10
+"""A larger result is remembered as the error `_TOO_LARGE`."""
 NO_REPLICATORS: Final = "A table with strong consistency needs the router's setting `replicators`"
 
 _TOO_LARGE: Final = failed_action(may_repeat("A table changed while the request was under way"))
@@ -44,7 +50,7 @@ class _Pending:
 
 
 class JournalCalls:
-    """`submit` sends a call to its partition."""
+    """A router's requests to the journals' owner. `submit` sends a read to its partition, after its barrier."""
 
     def __init__(
         self,
@@ -53,7 +59,9 @@ class JournalCalls:
         settings: RouterSettings,
         submit: Callable[[Call, Done], None],
     ) -> None:
-        self._clock, self._settings, self._submit = clock, settings, submit
+        self._clock = clock
+        self._settings = settings
+        self._submit = submit
         self._stream = OwnerStream(transport, settings.replicators, METHOD, self._replied, self._owner_changed)
         self._pending: dict[int, _Pending] = {}
         self._ids = count(1)
@@ -88,8 +96,11 @@ class JournalCalls:
             self._submit(call, done)
 
     def _write_all(self, call: Call, writes: storage_pb2.Writes, done: Done) -> None:
-        plain = zip(writes.keys, writes.items, writes.sizes, strict=False)
-        actions = [wire_action(PlainPut(*each) if each[1] else storage_pb2.Delete(key=each[0])) for each in plain]
+        """Send each write of a batch by itself, and call `done` once all have a result."""
+        actions = [
+            wire_action(PlainPut(key, item, size) if item else storage_pb2.Delete(key=key))
+            for key, item, size in zip(writes.keys, writes.items, writes.sizes, strict=False)
+        ]
         actions += writes.actions
         results: dict[int, storage_pb2.ActionResult] = {}
 
@@ -104,9 +115,11 @@ class JournalCalls:
     def _send(
         self, call: Call, operation_id: int, write: storage_pb2.Action | None, answer: _Answer, unmetered: bool = False
     ) -> None:
+        """Send a write, or a barrier if `write` is None, unless its result is remembered. `answer` gets the result."""
         assert call.table.journal is not None
         key = (call.request_id, call.table.id, operation_id)
-        if (known := self._results.get(key, self._older_results.get(key))) is not None:
+        known = self._results.get(key, self._older_results.get(key))
+        if known is not None:
             answer(storage_pb2.ActionResult.FromString(known))
         elif not self._settings.replicators:
             answer(failed_action(unavailable(NO_REPLICATORS)))
@@ -119,19 +132,23 @@ class JournalCalls:
             deadline = self._clock.boottime() + min(self._settings.retry_seconds, REQUEST_TIMEOUT_MAX_S)
             pending = self._pending[request.id] = _Pending(request, partial(self._remember, key, answer), deadline)
             self._transmit(pending)
-            if request.id == 1:
+            if request.id == 1:  # connect on first use
                 self._tasks.restarting("journal_stream", self._stream.run)
                 self._tasks.repeating("journal_deadlines", self._expire, lambda: SWEEP_SECONDS)
 
     def _remember(self, key: tuple[str, int, int], answer: _Answer, result: storage_pb2.ActionResult) -> None:
-        if key[0]:
+        """Keep the result if it belongs to an HTTP request, and pass it to `answer`."""
+        request_id = key[0]
+        if request_id:
             if len(self._results) >= REMEMBERED_MAX:
-                self._older_results, self._results = self._results, {}
+                self._older_results = self._results
+                self._results = {}
             kept = result if result.ByteSize() <= REMEMBERED_BYTES_MAX else _TOO_LARGE
             self._results[key] = kept.SerializeToString()  # the message would keep its whole batch in memory
         answer(result)
 
     def _transmit(self, pending: _Pending) -> None:
+        """Send the request if an owner is connected. Otherwise `_owner_changed` sends it later."""
         if (owner := self._stream.owner) is not None:
             pending.sent = True
             pending.request.deadline_ms = max(1, int((pending.deadline - self._clock.boottime()) * 1000))
@@ -143,17 +160,20 @@ class JournalCalls:
                 pending.answer(reply.result)
 
     def _owner_changed(self) -> None:
+        """Fail the writes that went to the former owner, and send all other requests to the new one."""
         self._fail([id_ for id_, each in self._pending.items() if each.sent and each.request.HasField("write")])
         for pending in self._pending.values():
             self._transmit(pending)
 
     def _fail(self, ids: list[int]) -> None:
+        """Answer these requests with an error. For a write that was sent, it says that the outcome is unknown."""
         for pending in [self._pending.pop(id_) for id_ in ids]:
             error = may_repeat if pending.sent and pending.request.HasField("write") else unavailable
             pending.answer(failed_action(error("No replicator of this region answered in time; try again")))
 
     async def _expire(self) -> None:
-        late = self._clock.boottime() - 2 * SWEEP_SECONDS  # the owner's own answer says more
+        """Fail the overdue requests, after a short wait for the owner's own error, which says more."""
+        late = self._clock.boottime() - 2 * SWEEP_SECONDS
         self._fail([id_ for id_, each in self._pending.items() if each.deadline <= late])
 
 

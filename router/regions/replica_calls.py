@@ -1,7 +1,8 @@
 """Reads and changes the settings of a global table's replica in another region.
 
-A request is stored in the local table. Replicators carry it with the definitions that they exchange, and bring back the
-replica's settings. Changes are computed here and applied there by compare-and-set. All functions raise ApiError.
+A request is stored in the local table's catalog record. *Replicators*, the processes that connect regions, carry it
+with the definitions that they exchange, and bring back the replica's settings. A rising `stamp` matches an answer to
+its request. Changes are computed here and applied there by compare-and-set. All functions raise ApiError.
 """
 
 from __future__ import annotations
@@ -33,8 +34,9 @@ REMOVAL_WAIT_S: Final = 3.0
 
 
 async def describe_replica(name: str, region: str, context: RequestContext) -> Table:
-    """The local table with the other region's name and current settings."""
-    return await _answer(await find_table(name, context), region, context, context.clock.boottime() + REQUEST_S)
+    """Ask `region` for its replica's settings, and return the table as that region has it."""
+    table = await find_table(name, context)
+    return await _answer(table, region, context, context.clock.boottime() + REQUEST_S)
 
 
 async def invoke_in_replica(operation: str, body: dict[str, Any], replica: Table, context: RequestContext) -> None:
@@ -43,8 +45,10 @@ async def invoke_in_replica(operation: str, body: dict[str, Any], replica: Table
     until = context.clock.boottime() + REQUEST_S
     while True:
         context.check_in_replica(operation, body, context.caller, replica)
-        change = settings_of(replica), settings_of(_changed(replica, operation, body, context))
-        replica = await _answer(replica, replica.region, context, until, *change)
+        expected = settings_of(replica)
+        wanted = settings_of(_changed(replica, operation, body, context))
+        replica = await _answer(replica, replica.region, context, until, expected, wanted)
+        # The operation is in force if repeating it would change nothing. Otherwise another change came first.
         if settings_of(_changed(replica, operation, body, context)) == settings_of(replica):
             return
 
@@ -53,9 +57,13 @@ async def check_unprotected(name: str, regions: Collection[str], context: Reques
     """Refuse to remove a replica that its tags, its policy or its deletion protection keep (DDB-TABLE-327)."""
     if not context.catalog.topology.enabled(Feature.STACKS):
         return
-    table, until = await find_table(name, context), context.clock.boottime() + REMOVAL_WAIT_S
+    table = await find_table(name, context)
+    until = context.clock.boottime() + REMOVAL_WAIT_S
     asked = [each.region for each in others(table) if each.region in regions and is_replica(table, each.region)]
-    for replica in filter(None, await asyncio.gather(*(_ask(table, region, context, until) for region in asked))):
+    questions = [_ask(table, region, context, until) for region in asked]
+    for replica in await asyncio.gather(*questions):
+        if replica is None:  # its region did not answer
+            continue
         context.check_in_replica("DeleteTable", {"TableName": table.name}, context.caller, replica)
         if replica.deletion_protection:
             raise validation(
@@ -65,12 +73,15 @@ async def check_unprotected(name: str, regions: Collection[str], context: Reques
 
 
 def _changed(table: Table, operation: str, body: dict[str, Any], context: RequestContext) -> Table:
-    arn, now = body.get("ResourceArn", ""), context.clock.wall()
+    """Return the table as the operation would leave it, without storing anything."""
+    arn = body.get("ResourceArn", "")
+    now = context.clock.wall()
     tags = attachments_of(table, arn).tags
     match operation:
         case "UpdateTable" if body.keys() <= {"TableName", "DeletionProtectionEnabled", "TableClass"}:
             check_table_class(body.get("TableClass"))
-            table = with_class(table, body["TableClass"], now) if "TableClass" in body else table
+            if "TableClass" in body:
+                table = with_class(table, body["TableClass"], now)
             return replace(table, deletion_protection=body.get("DeletionProtectionEnabled", table.deletion_protection))
         case "UpdateContinuousBackups":
             return with_recovery(table, body["PointInTimeRecoverySpecification"])
@@ -89,6 +100,7 @@ def _changed(table: Table, operation: str, body: dict[str, Any], context: Reques
 
 
 async def _answer(table: Table, region: str, context: RequestContext, until: float, *change: ReplicaSettings) -> Table:
+    """Return the result of `_ask`, but raise ApiError if the region has not answered by `until`."""
     replica = await _ask(table, region, context, until, *change) if context.clock.boottime() < until else None
     if replica is None:
         raise unavailable(f"The replica of {table.name} in {region} does not answer: check trizone regions status")
@@ -98,33 +110,43 @@ async def _answer(table: Table, region: str, context: RequestContext, until: flo
 async def _ask(
     table: Table, region: str, context: RequestContext, until: float, *change: ReplicaSettings
 ) -> Table | None:
-    """The replica after a request, or None at the boot time `until`. `change`: the expected and wanted settings."""
+    """Send a request to `region`, and return its replica; None if there is no answer by the boot time `until`.
+
+    `change` is empty for a read, and otherwise has the expected and the wanted settings.
+    """
     catalog = context.catalog
 
     async def find() -> Table:
-        if (newest := catalog.topology.table(table.id)) is None or newest.name != table.name:
+        newest = catalog.topology.table(table.id)
+        if newest is None or newest.name != table.name:
             raise table_not_found(table.name)
         if region == newest.region or not is_replica(newest, region):
             raise replica_not_found(newest, region)
         return newest
 
     def with_request(newest: Table) -> Table:
-        earlier = (newest.replica_requests.get(region), newest.replica_answers.get(region))
-        stamp = max([int(context.clock.wall() * 1000), *(each.stamp + 1 for each in earlier if each)])
-        request = ReplicaRequest(stamp, context.clock.wall() + until - context.clock.boottime(), *change)
+        stamp = int(context.clock.wall() * 1000)
+        for earlier in (newest.replica_requests.get(region), newest.replica_answers.get(region)):
+            if earlier:
+                stamp = max(stamp, earlier.stamp + 1)
+        expires = context.clock.wall() + until - context.clock.boottime()
+        request = ReplicaRequest(stamp, expires, *change)
         return replace(newest, replica_requests=newest.replica_requests | {region: request})
 
-    stamp = (await change_table(find, with_request, context)).replica_requests[region].stamp
+    stored = await change_table(find, with_request, context)
+    stamp = stored.replica_requests[region].stamp
     while True:
         epoch, version = catalog.topology.at
         newest = await find()
-        if (answer := newest.replica_answers.get(region)) and answer.stamp >= stamp:
+        answer = newest.replica_answers.get(region)
+        if answer and answer.stamp >= stamp:
             return _as_replica(newest, region, answer.settings)
         if not await catalog.wait_for(epoch, version + 1, until - context.clock.boottime()):
             return None
 
 
 def _as_replica(table: Table, region: str, settings: ReplicaSettings) -> Table:
+    """Return the local table with `region` and that region's settings in place of its own."""
     entry = replica_of(table, region)
     assert entry is not None
     streams = (replace(table.stream, label=settings.stream_label),) if table.stream and settings.stream_label else ()

@@ -1,4 +1,8 @@
-"""The auto scaling settings of a global table's replicas, as DynamoDB's own operations find and describe them."""
+"""Finds a global table and describes its auto scaling, for Describe- and UpdateTableReplicaAutoScaling.
+
+Read capacity scales in each region by itself, while all replicas share the settings for write capacity. The ids
+`DDB-TABLE-…` name recorded behaviour of DynamoDB (docs/developing/fidelity.md).
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from trizone.router.tables.table_lookup import own_table_name
 
 
 async def find_replicated_table(name: str, context: RequestContext) -> Table:
-    """The table of this name or ARN. Raises `ResourceNotFoundException`, also if it has no other replica."""
+    """Return the table of this name or ARN. Raises `ResourceNotFoundException`, also if it has no other replica."""
     name = own_table_name(name, context.region, context.account_id)
     await context.catalog.refresh()
     table = context.catalog.topology.table_named(name)
@@ -26,9 +30,10 @@ async def find_replicated_table(name: str, context: RequestContext) -> Table:
 
 
 def describe_auto_scaling(table: Table, account_id: str) -> dict[str, Any]:
-    """The response with the TableAutoScalingDescription."""
+    """Return the response with the TableAutoScalingDescription."""
 
-    def both(prefix: str, index: str, region: str) -> dict[str, Any]:
+    def capacities(prefix: str, index: str, region: str) -> dict[str, Any]:
+        """Return the read and write settings of an index, or of the table if `index` is empty."""
         return {
             f"{prefix}{each.direction}CapacityAutoScalingSettings": _settings(table, each, account_id)
             for each in (ScalingDimension("Read", index, region), ScalingDimension("Write", index))
@@ -38,9 +43,9 @@ def describe_auto_scaling(table: Table, account_id: str) -> dict[str, Any]:
         {
             "RegionName": region,
             "ReplicaStatus": status,
-            **both("ReplicaProvisioned", "", region),
+            **capacities("ReplicaProvisioned", "", region),
             "GlobalSecondaryIndexes": [
-                {"IndexName": index.name, "IndexStatus": index.status, **both("Provisioned", index.name, region)}
+                {"IndexName": index.name, "IndexStatus": index.status, **capacities("Provisioned", index.name, region)}
                 for index in table.global_indexes
                 if index.status != "CREATING"
             ],
@@ -52,14 +57,17 @@ def describe_auto_scaling(table: Table, account_id: str) -> dict[str, Any]:
 
 
 def _settings(table: Table, dimension: ScalingDimension, account_id: str) -> dict[str, Any]:
-    """A target without a policy, or of an on-demand table, counts as disabled (DDB-TABLE-195 and 317)."""
+    """Describe the auto scaling of one read or write capacity.
+
+    A target without a policy, or of an on-demand table, counts as disabled (DDB-TABLE-195 and 317).
+    """
     target = find_target(table, dimension)
     if target is None or target.policy is None:
         return {"AutoScalingDisabled": True, "ScalingPolicies": []}
-    return {
-        "MinimumUnits": target.minimum,
-        "MaximumUnits": target.maximum,
-        **({} if table.billing == "PROVISIONED" else {"AutoScalingDisabled": True}),
-        "AutoScalingRoleArn": role_arn(account_id),
-        "ScalingPolicies": [{"PolicyName": target.policy.name, CONFIGURATION: describe_configuration(target.policy)}],
-    }
+    settings: dict[str, Any] = {"MinimumUnits": target.minimum, "MaximumUnits": target.maximum}
+    if table.billing != "PROVISIONED":
+        settings["AutoScalingDisabled"] = True
+    settings["AutoScalingRoleArn"] = role_arn(account_id)
+    policy = {"PolicyName": target.policy.name, CONFIGURATION: describe_configuration(target.policy)}
+    settings["ScalingPolicies"] = [policy]
+    return settings

@@ -1,4 +1,8 @@
-"""The reads that control-plane operations make for global tables with strong consistency. They raise ApiError."""
+"""Makes the reads that control-plane operations need for global tables with strong consistency. All raise ApiError.
+
+Only an empty table can become such a table. Its writes then go through a *journal*, a log that the regions' replicators
+share, and a consistent read first waits until this region has applied that log.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,10 @@ REPLAN_PAUSE_S: Final = 0.05
 
 
 async def check_empty(table: Table, context: RequestContext) -> None:
-    """Gives the caller a clear error. The replicator checks again once no write can come between."""
+    """Raise a ValidationException if the table has an item.
+
+    This only gives the client a clear error. The replicator checks again once no write can come between.
+    """
     start = ALL_KEYS.low
     while start < ALL_KEYS.high:
         has_item, start = await _read_one(table, start, context)
@@ -34,10 +41,14 @@ async def catch_up(table: Table, context: RequestContext) -> None:
 
 
 async def _read_one(table: Table, start: bytes, context: RequestContext) -> tuple[bool, bytes]:
-    """Whether a free, consistent read of one partition from `start` on finds an item, and where it has ended."""
+    """Read at most one item from the key `start` on, in one partition, consistently and without consuming capacity.
+
+    Return whether there was an item, and the key at which to continue.
+    """
     while True:
         topology = context.executor.topology
-        if (newest := topology.table(table.id)) is None or newest.name != table.name:
+        newest = topology.table(table.id)
+        if newest is None or newest.name != table.name:
             raise table_not_found(table.name)
         partition = topology.partition_for(table.id, start)
         query = storage_pb2.Query(consistent=True, unmetered=True, limit=1, start=start, end=partition.high)
@@ -48,4 +59,5 @@ async def _read_one(table: Table, start: bytes, context: RequestContext) -> tupl
             continue
         if reply.HasField("failure"):
             raise error_of(reply.failure)
-        return bool(reply.query.items), next_key(reply.query.last_key) if reply.query.last_key else partition.high
+        next_start = next_key(reply.query.last_key) if reply.query.last_key else partition.high
+        return bool(reply.query.items), next_start
