@@ -69,7 +69,7 @@ class ProgressTable:
 
     async def failures(self, limit: int, before: str = "") -> list[Failure]:
         """Return up to `limit` failure records, newest first. With `before`, start after the record of that id."""
-        items = await self._rows.last(limit, _FAILURE, before and _FAILURE + before)
+        items = await self._rows.last(limit, _FAILURE, _FAILURE + before if before else "")
         return [msgspec.json.decode(item["body"]["S"], type=Failure) for item in items]
 
     async def delete(self) -> None:
@@ -80,7 +80,10 @@ class ProgressTable:
     async def _delete_failures(self, keep: int) -> None:
         """Delete all but the newest `keep` failure records."""
         kept = await self.failures(keep)
-        while len(kept) == keep and (old := await self.failures(DELETES_AT_ONCE, kept[-1].id if kept else "")):
+        if len(kept) != keep:
+            return
+        oldest_kept = kept[-1].id if kept else ""
+        while old := await self.failures(DELETES_AT_ONCE, oldest_kept):
             await self._rows.delete_all(_FAILURE + each.id for each in old)
 
     async def _put_progress(self, progress: MappingProgress, condition: str, values: Item | None = None) -> bool:

@@ -1,4 +1,8 @@
-"""Runs the steps of long computations (`steps.py`) in short turns of the event loop."""
+"""Runs the steps of long computations (`steps.py`) in short turns of the event loop.
+
+A computation, such as decoding a large request, is a generator, and a *step* runs it to its next `yield`. A *turn* is
+one callback that runs steps for a few milliseconds. In the pause between two turns, other requests are served.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ TURN_MIN_S: Final = 0.002
 TURN_MAX_S: Final = 0.02
 """A turn is as long as the pause before it, within these bounds, so that a busy router does not starve the steps."""
 PAUSE_ITERATIONS: Final = 4
-"""Of the event loop. Reading a small request, handling it and sending its call take one each."""
+"""The event loop's iterations in a pause. Reading a small request, handling it and sending its call take one each."""
 OVERRUN_PAUSE_SHARE: Final = 0.5
 """A turn's time beyond `TURN_MAX_S` adds this share to the pause, so that the requests which it held up can end."""
 
@@ -39,17 +43,20 @@ class StepRunner:
         return future
 
     def _turn(self, seconds: float) -> None:
+        """Run steps for about `seconds`, and then begin a pause."""
         began = now = self._clock.boottime()
         while self._waiting and now - began < seconds:
             self._step(*self._waiting.popleft())
             now = self._clock.boottime()
         loop = asyncio.get_running_loop()
-        if (overrun_s := now - began - TURN_MAX_S) > 0:
+        overrun_s = now - began - TURN_MAX_S
+        if overrun_s > 0:
             loop.call_later(OVERRUN_PAUSE_SHARE * overrun_s, self._pause, now, PAUSE_ITERATIONS)
         else:
             loop.call_soon(self._pause, now, PAUSE_ITERATIONS)
 
     def _step(self, steps: Steps[Any], future: asyncio.Future[Any]) -> None:
+        """Run one step. Resolve the future if that was the last, and otherwise queue the computation again."""
         if future.cancelled():
             return
         try:
@@ -63,6 +70,7 @@ class StepRunner:
             self._waiting.append((steps, future))
 
     def _pause(self, began: float, iterations: int) -> None:
+        """Let the event loop run `iterations` times, or until `TURN_MAX_S` after `began`. Then take the next turn."""
         paused_s = self._clock.boottime() - began
         if iterations > 1 and paused_s < TURN_MAX_S:
             asyncio.get_running_loop().call_soon(self._pause, began, iterations - 1)

@@ -1,5 +1,8 @@
 """Maps access keys to users, from the catalog and the operator's credentials file.
 
+A server looks up each request's access key here, to get the secret that verifies its signature and the policies that
+authorize it. A *session* is a temporary key, whose secret and user are encrypted in the request's token.
+
 Secrets are decrypted on first use and held only in memory.
 """
 
@@ -21,6 +24,7 @@ from trizone.dynamo.strict import StrictRule
 
 SESSIONS_MAX = 1_024
 APPLICABLE_MAX = 4_096
+"""The sizes at which the cache of sessions, and a user's cache of matching statements, are emptied."""
 
 _log = logging.getLogger("trizone.router.access.credentials")  # its released name in JSON logs
 
@@ -86,8 +90,9 @@ class Account:
         )
 
     def applicable(self, action: str, resource: str) -> Applicable:
-        """The statements that match this action and resource, and their condition keys. Cached, since users repeat a
-        few.
+        """Return the statements that match this action and resource, and their condition keys.
+
+        The result is cached, since a user repeats a few such pairs.
         """
         found = self._applicable.get((action, resource))
         if found is None:
@@ -127,20 +132,21 @@ class Credentials:
         self._account_id = account_id
         self._strict_rules = strict_rules
         self._wall = wall
-        self._of: Mapping[int, CatalogUser] | None = None
+        self._loaded_users: Mapping[int, CatalogUser] | None = None
         self._keys: dict[str, Key] = {}
         self._accounts: dict[str, Account] = {}
         self._sessions: dict[str, Session] = {}
 
     def find(self, access_key: str, token: str) -> Key:
-        """The signing secret and the owner of an access key. Raises ApiError."""
+        """Return the signing secret and the owner of an access key. Only a session has a `token`. Raises ApiError."""
         users = self._users()
-        if users is not self._of:
+        if users is not self._loaded_users:
             self._read(users)
-            self._of = users
+            self._loaded_users = users
         if token:
             session = self._session(access_key, token)
             account = self._accounts.get(session.user)
+            # The creation times differ if the user was deleted, and another has taken its name.
             if account is None or (account.created and session.user_created not in (0.0, account.created)):
                 raise unrecognized()
             return Key(account, b"", session.secret)
@@ -152,6 +158,7 @@ class Credentials:
         return key
 
     def _session(self, access_key: str, token: str) -> Session:
+        """Return the session in a token. Raises ApiError if it is invalid or has expired."""
         session = self._sessions.get(f"{access_key} {token}")
         if session is None:
             if self._keyring is None or not token.startswith(TOKEN_PREFIX):
@@ -180,7 +187,8 @@ class Credentials:
     def _read(self, users: Mapping[int, CatalogUser]) -> None:
         """Reload all users. Decrypted secrets are kept if key and encrypted secret are unchanged."""
         before = self._keys
-        self._accounts, self._keys = {}, {}
+        self._accounts = {}
+        self._keys = {}
         for record in users.values():
             account = self._accounts[record.user.name] = _account(record.user, self._account_id, self._strict_rules)
             for key in record.user.keys:
@@ -194,8 +202,9 @@ class Credentials:
 
 
 def _account(user: User, account_id: str, strict_rules: frozenset[StrictRule]) -> Account:
-    """The user with compiled policies. An unreadable policy, perhaps from a newer version, denies everything, because
-    it may contain a Deny.
+    """Return the user with compiled policies.
+
+    An unreadable policy, perhaps from a newer version, denies everything, because it may contain a Deny.
     """
     statements: list[Statement] = []
     try:

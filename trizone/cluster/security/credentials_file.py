@@ -1,4 +1,4 @@
-"""The operator's credentials file (TOML), for users that come from a secret store or a deployment:
+"""Reads the operator's credentials file (TOML), for users that come from a secret store or a deployment:
 
 [users.app]
 admin = false
@@ -30,10 +30,11 @@ class _File(msgspec.Struct, forbid_unknown_fields=True):
 
 
 def read_credentials(path: str) -> list[KnownKey]:
-    """The access keys in the file. Raises SecretError, whose one-sentence message reveals no secret."""
+    """Return the access keys in the file. Raises SecretError, whose one-sentence message reveals no secret."""
     try:
         with open(path, "rb") as file:
-            mode, content = os.fstat(file.fileno()).st_mode, file.read()
+            mode = os.fstat(file.fileno()).st_mode
+            content = file.read()
     except OSError as error:
         raise SecretError(f"The credentials file {path} cannot be read: {error.strerror}.") from None
     check_private(path, mode)
@@ -51,7 +52,9 @@ def read_credentials(path: str) -> list[KnownKey]:
 
 
 def _keys(name: str, given: _FileUser, path: str) -> list[KnownKey]:
-    keys = tuple(AccessKey(id, b"-", 0.0) for id in given.keys)  # noqa: A001
+    """Validate one user of the file, and return its access keys. Raises SecretError."""
+    # The file has neither encrypted secrets nor creation times, so these records get placeholders.
+    keys = tuple(AccessKey(key_id, b"-", 0.0) for key_id in given.keys)
     user = User(name, 0.0, given.admin, keys, given.policies)
     try:
         check_user(user)
@@ -59,4 +62,4 @@ def _keys(name: str, given: _FileUser, path: str) -> list[KnownKey]:
         raise SecretError(f"The credentials file {path} does not fit: {error.message}.") from None
     if not all(given.keys.values()):
         raise SecretError(f"The credentials file {path} has an empty secret for the user {name}.")
-    return [KnownKey(user, id, secret) for id, secret in given.keys.items()]  # noqa: A001
+    return [KnownKey(user, key_id, secret) for key_id, secret in given.keys.items()]
