@@ -4,6 +4,27 @@ A node has one write-ahead log for all its replicas, and one store for each full
 once a majority of its partition's voters have flushed it to their logs. Stores follow the log, and can be rebuilt from
 it and a snapshot.
 
-Start at `node.py`, which wires the parts together. A write passes through `requests.py`, `serving/`, `state/`,
+The folders are layers, listed here from the lowest. Each imports only those before it.
+
+- `core/`: the types and errors that all share.
+- `log/`: the write-ahead log.
+- `storage/`: the stores and their snapshot files.
+- `state/`: a partition's deterministic state machine.
+- `connections/`: routers' streams, their queued requests and their replies.
+- `vectors/`: vector searches.
+- `capacity/`: capacity units and throttling.
+- `space/`: disk space.
+- `replicas/`: Raft, connected to timers, peers and the log.
+- `impairment/`: the detection that this node works badly.
+- `snapshots/`: taking, sending and installing snapshots.
+- `splits/`: splitting partitions.
+- `upkeep/`: time to live, scrubbing, repair and other maintenance.
+- `feeds/`: the delivery of changes to indexes, other regions and the archive.
+- `serving/`: the read and write paths.
+- `control/`: reports to auto-admin, and the catalog from it.
+
+The modules beside the folders are the highest layer: the start, the wiring, injected faults and metrics.
+
+Start at `node.py`, which wires the parts together. A write passes through `connections/`, `serving/`, `state/`,
 `replicas/`, `log/` and `storage/`; docs/developing/architecture.md follows one step by step.
 """

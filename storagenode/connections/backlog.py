@@ -139,14 +139,18 @@ class Backlog:
             await self._has_room.wait()
 
     async def _run(self) -> None:
-        pause, idle = 0.0, Backoff(IDLE_PAUSE_MIN_S, IDLE_PAUSE_MAX_S)
+        """Take turns until all queues are empty, with growing pauses while none can advance."""
+        pause = 0.0
+        idle = Backoff(IDLE_PAUSE_MIN_S, IDLE_PAUSE_MAX_S)
         self._load.count_backlogs(+1)
         try:
             while self.queues:
                 await self._pause(pause)
-                if has_advanced := self._take_turn():
+                if self._take_turn():
                     idle.reset()
-                pause = 0.0 if has_advanced else idle.next()
+                    pause = 0.0
+                else:
+                    pause = idle.next()
                 self._has_room.set()
         except Exception:
             _log.exception("a request failed")
@@ -167,7 +171,8 @@ class Backlog:
 
     def _take_turn(self) -> bool:
         """Go round the queues until the turn's time is up or none can take a step. Returns whether any took one."""
-        end, steps = self._clock.boottime() + self._load.turn_seconds, 0
+        end = self._clock.boottime() + self._load.turn_seconds
+        steps = 0
         while True:
             before = steps
             for key in list(self.queues):
@@ -179,7 +184,8 @@ class Backlog:
 
     def _step(self, key: Hashable) -> bool:
         """Move the queue to the end of the round, and advance its first request. Returns False if that must wait."""
-        load, now = self._load, self._clock.boottime()
+        load = self._load
+        now = self._clock.boottime()
         queue = self.queues[key] = self.queues.pop(key)
         first = queue[0]
         if now >= first.deadline:
@@ -197,6 +203,7 @@ class Backlog:
         return True
 
     def _long_read_may_step(self, key: Hashable, now: float) -> bool:
+        """Return whether this queue is among the first `LONG_READS_AT_ONCE`, and the pace allows another slice."""
         if (
             len(self._long_read_queues) > LONG_READS_AT_ONCE
             and key not in list(self._long_read_queues)[:LONG_READS_AT_ONCE]

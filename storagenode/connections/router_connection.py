@@ -120,7 +120,8 @@ class RouterConnection:
                 seconds = self._clock.boottime() - began
                 if batch.requests and batch.requests[0].request_id:  # only clients' requests have one
                     self._load.client_seconds += seconds
-                if (busy_s := busy_s + seconds) >= self._load.turn_seconds:
+                busy_s += seconds
+                if busy_s >= self._load.turn_seconds:
                     busy_s = 0.0
                     await asyncio.sleep(0)  # `receive` does not yield while messages are buffered
                 if self.backlog.queues:
@@ -131,7 +132,8 @@ class RouterConnection:
     def close(self) -> None:
         """End the stream, and drop its requests and replies."""
         self.is_closed = True
-        self._full, self._parts = [], []
+        self._full = []
+        self._parts = []
         self._sender.close()
         self._stream.close()
         self.backlog.close()
@@ -146,12 +148,15 @@ class RouterConnection:
 
     def _finish_message(self) -> None:
         self._full.append(b"".join(self._parts))
-        self._parts, self._size = [], 0
+        self._parts = []
+        self._size = 0
 
     def _take_messages(self) -> list[bytes]:
         if self._parts:
             self._finish_message()
-        messages, self._full, self.is_congested = self._full, [], False
+        messages = self._full
+        self._full = []
+        self.is_congested = False
         return messages
 
 
@@ -176,8 +181,11 @@ class Responder:
     def for_calls(self, skipped: int, count: int) -> Responder:
         """Return a responder for `count` calls after the first `skipped`. With 0, one call gets an ungrouped reply."""
         part = Responder(self.connection, self.request)
-        part.id, part.first = self.id + skipped, self.first + skipped
-        part.count, part.received_at, part.size = count, self.received_at, self.size
+        part.id = self.id + skipped
+        part.first = self.first + skipped
+        part.count = count
+        part.received_at = self.received_at
+        part.size = self.size
         return part
 
     def write(self, reply: Result | storage_pb2.Failure) -> None:
@@ -234,7 +242,11 @@ class Responder:
     def description(self, result: int, seconds: float) -> dict[str, object]:
         """Describe the request and its outcome for the log."""
         request = self.request
-        ids = request.request_id.split(" ")[self.first :][: self.count or 1] if request.count else [request.request_id]
+        if request.count:  # a group has the request ids of all its calls
+            end = self.first + (self.count or 1)
+            ids = request.request_id.split(" ")[self.first : end]
+        else:
+            ids = [request.request_id]
         return {
             "request_id": " ".join(ids),
             "operation": request.WhichOneof("operation"),

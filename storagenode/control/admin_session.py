@@ -21,10 +21,16 @@ METHOD = "Node/Session"
 RECONNECT_SECONDS = 0.2
 WHOLE_INTERVALS = 30
 """Intervals between full reports. Those in between carry only changes."""
-PAUSES, PAUSE_MAX = 10, 0.1
+PAUSE_FACTOR = 10
+PAUSE_SECONDS_MAX = 0.1
 """Changes are batched for this multiple of the last report's duration, up to this many seconds."""
-DELETION_PAUSE_SECONDS, LAZY_DELETION_PAUSE_SECONDS = 0.003, 0.001
-"""On a machine with few cores, the reply to DeleteTable would otherwise wait for all nodes to drop their replicas."""
+DELETION_PAUSE_SECONDS = 0.003
+"""The delay before a table's deletion is applied.
+
+On a machine with few cores, the reply to DeleteTable would otherwise wait for all nodes to drop their replicas.
+"""
+LAZY_DELETION_PAUSE_SECONDS = 0.001
+"""The same for a table whose partitions are lazy: in a test cluster, they have no followers yet."""
 BURST_SECONDS = 0.02
 """After a quiet time, this much of the pauses is waived: CreateTable waits for the second or third report."""
 
@@ -35,15 +41,15 @@ class SessionReports(Protocol):
     """The source of the session's reports."""
 
     def report(self, news: ReportDelta | None = None) -> node_pb2.Report:
-        """The node's current state. With `news`, it includes only the replicas that changed."""
+        """Return the node's current state. With `news`, it includes only the replicas that changed."""
         ...
 
     def state(self) -> NodeState:
-        """A value that changes whenever there is something new to report."""
+        """Return a value that changes whenever there is something new to report."""
         ...
 
     def sign_of_life(self) -> node_pb2.Report:
-        """A report that nothing has changed since the last one."""
+        """Return a report that nothing has changed since the last one."""
         ...
 
 
@@ -67,7 +73,7 @@ class AdminSession:
         self._intervals = 0  # since the last full report
 
     def changed(self) -> None:
-        """Something worth reporting changed: report now rather than at the next interval."""
+        """Report now rather than at the next interval, because something has changed."""
         self._changed.set()
 
     async def run(self, on_update: Callable[[common_pb2.CatalogUpdate], None]) -> None:
@@ -79,6 +85,7 @@ class AdminSession:
     async def _serve(
         self, on_update: Callable[[common_pb2.CatalogUpdate], None], stream: Stream, updates: Updates
     ) -> None:
+        """Send reports and receive updates on one stream, until it ends."""
         tasks = Tasks()
         tasks.restarting("report", partial(self._report, stream))
         tasks.restarting("report_timer", self._tick)
@@ -98,7 +105,8 @@ class AdminSession:
             self._intervals += 1
 
     async def _report(self, stream: Stream) -> None:
-        told: NodeState | None = None
+        """Send a report after each change or interval: a full one, only the changes, or a sign of life."""
+        told: NodeState | None = None  # the state as of the last report on this stream
         resume_at = NEVER
         try:
             while True:
@@ -118,7 +126,8 @@ class AdminSession:
                 report.supported_level = SUPPORTED_LEVEL
                 await stream.send(report.SerializeToString())
                 now = self._clock.boottime()
-                resume_at = max(resume_at, now - BURST_SECONDS) + min(PAUSES * (now - began), PAUSE_MAX)
+                pause = min(PAUSE_FACTOR * (now - began), PAUSE_SECONDS_MAX)
+                resume_at = max(resume_at, now - BURST_SECONDS) + pause
                 await asyncio.sleep(max(resume_at - now, 0.0))
         except TransportError as error:
             _log.debug("the session with auto-admin ended: %s", error)

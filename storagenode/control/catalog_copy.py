@@ -1,4 +1,4 @@
-"""A node's durable copy of catalog and topology: what lets nodes and routers start while every auto-admin is down."""
+"""Loads and saves a node's copy of the catalog, which lets nodes and routers start while every auto-admin is down."""
 
 from __future__ import annotations
 
@@ -18,8 +18,10 @@ FILE_NAME = "catalog"
 
 
 def load_catalog(disk: Disk, directory: str) -> Topology:
-    """The newest copy, or an empty topology when there is none or it fails its checksum: it is only a hint, and
-    auto-admin sends it again. Raises TooOldError."""
+    """Return the saved catalog, or an empty one if the file is missing or damaged.
+
+    The copy is only a hint, and auto-admin sends it again. Raises TooOldError if it requires a newer release.
+    """
     content = read_file(disk, f"{directory}/{FILE_NAME}")
     try:
         update = common_pb2.CatalogUpdate.FromString(layout.unchecked(content or b""))

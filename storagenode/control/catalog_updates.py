@@ -1,4 +1,8 @@
-"""Applies catalog updates to a node's peers and replicas."""
+"""Applies auto-admin's catalog updates to a node's peers and replicas, and has them saved and reported.
+
+The node's view of the catalog is a `Topology`. An update has the records that changed since its `from_version`, or all
+records if that is 0. A *lazy* partition exists only in test clusters: it has no followers yet, and opens on first use.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.splits.coordinator import SplitCoordinator
 
 ALL_PEERS_MAX = 3
-"""So few nodes share every partition. They connect at once, and the first table does not wait for that."""
+"""Up to this many nodes share every partition, so they connect at once, and the first table need not wait for that."""
 LATER_SECONDS = 0.1
 """How long a change that nothing depends on may wait to be saved and reported together with the next one."""
 
@@ -51,11 +55,11 @@ class CatalogUpdates:
         self._coordinator = coordinator
         self._readers = readers
         self._session = session
-        self._is_concerned = False
+        self._is_concerned = False  # whether an update since the last save calls for a report
         self._later: asyncio.TimerHandle | None = None
 
     def update(self, update: common_pb2.CatalogUpdate) -> None:
-        """A change of catalog and topology, from auto-admin."""
+        """Apply an update from auto-admin. If it does not fit the node's view, ask for the whole catalog."""
         change = convert.update_from_wire(update)
         try:
             topology = self._catalog.topology.with_update(change)
@@ -84,7 +88,8 @@ class CatalogUpdates:
         """Open the lazy replicas of tables whose schema is about to change, so that they go through every version."""
         topology = self._catalog.topology
         for record in change.tables:
-            if (known := topology.table(record.table.id)) and known.schema_version < record.table.schema_version:
+            known = topology.table(record.table.id)
+            if known and known.schema_version < record.table.schema_version:
                 for partition in filter(Partition.is_lazy, topology.partitions_of(known.id)):
                     self._registry.find_or_open(partition.id)
 
@@ -98,14 +103,14 @@ class CatalogUpdates:
             self._session.changed()
 
     def _concerns(self, change: CatalogUpdate) -> bool:
-        """Whether auto-admin may wait for this node's report. Otherwise each change would bring it one from all."""
+        """Return whether auto-admin may wait for this node's report. Other nodes send none, to spare it a flood."""
         node = self._identity.node
         return not change.from_version or any(
             each.replica_on(node) or any(order.node == node for order in each.dropping) for each in change.partitions
         )
 
     def follow(self, change: CatalogUpdate) -> None:
-        """Act on records that are in the view."""
+        """Adjust the peers, replicas, splits and change feeds to an update that the node's view already includes."""
         for place in change.nodes:
             if place.removed:
                 self._forget(place)
@@ -124,17 +129,26 @@ class CatalogUpdates:
         for record in change.tables:
             for hosted in self._replicas_of(record.table.id):
                 hosted.want_schema(record.table)
-        tables = {*(each.table for each in change.partitions), *(each.table.id for each in change.tables)}
-        for table in filter(None, map(self._catalog.topology.table, sorted(tables) if change.partitions else ())):
-            self._readers.wake_led(self._replicas_of(table.index_of or table.id))
+        if change.partitions:
+            self._wake_feeds(change)
+
+    def _wake_feeds(self, change: CatalogUpdate) -> None:
+        """Wake the change feeds of the tables that the update names. An index is fed by its base table."""
+        table_ids = {partition.table for partition in change.partitions}
+        table_ids |= {record.table.id for record in change.tables}
+        for table_id in sorted(table_ids):
+            table = self._catalog.topology.table(table_id)
+            if table is not None:
+                self._readers.wake_led(self._replicas_of(table.index_of or table.id))
 
     def _replicas_of(self, table: int) -> list[HostedReplica]:
+        """Return this node's replicas of the table, including those of partitions that a split has sealed."""
         topology = self._catalog.topology
         partitions = *topology.partitions_of(table), *topology.sealed_partitions_of(table)
         return [hosted for each in partitions if (hosted := self._replicas.get(each.id)) is not None]
 
     def _forget(self, place: NodePlace) -> None:
-        """A node that was removed from the cluster."""
+        """Forget a node that was removed from the cluster. If it is this one, tell the operator."""
         self._peers.forget(place.id)
         if place.id == self._identity.node:
             _log.error(
@@ -144,13 +158,13 @@ class CatalogUpdates:
 
 
 def _is_only_lazy(change: CatalogUpdate, before: Topology) -> bool:
-    """Whether it only adds or removes lazy partitions. Nobody waits for its report, or will need a saved copy."""
+    """Return whether the update only adds or removes lazy partitions. Nobody needs its report or a saved copy."""
     partitions = *change.partitions, *map(before.partition, change.removed_partitions)
     return bool(change.from_version and partitions) and all(each and each.is_lazy() for each in partitions)
 
 
 def _may_wait(change: CatalogUpdate, before: Topology) -> bool:
-    """Whether it only ends the creation of tables, or forgets the partitions of deleted ones."""
+    """Return whether the update only ends the creation of tables, or forgets the partitions of deleted ones."""
     rest = replace(change, tables=(), removed_partitions=(), feature_level=0, required_level=0)
     if rest != CatalogUpdate(change.cluster_id, change.epoch, change.from_version, change.version):
         return False

@@ -1,4 +1,4 @@
-"""Keeps a node's copy of the catalog up to date."""
+"""Keeps the copy of the catalog on a node's disk (`catalog_copy.py`) up to date, without blocking the event loop."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.storagenode.control.catalog_copy import save_catalog
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 
-SAVE_PAUSES, SAVE_PAUSE_MAX = 5, 0.5
+SAVE_PAUSES = 5
+SAVE_PAUSE_MAX = 0.5
 """After a save the writer pauses for this many times as long as the save took, and at most this many seconds."""
 
 
@@ -29,7 +30,7 @@ class CatalogWriter:
         self._unsaved = asyncio.Event()
         self._saved = asyncio.Event()
         self._saved.set()
-        self._awaited = False
+        self._awaited = False  # whether a caller waits in `saved`
 
     def changed(self, topology: Topology) -> None:
         """Schedule this catalog to be saved."""
@@ -38,7 +39,7 @@ class CatalogWriter:
         self._saved.clear()
 
     async def saved(self) -> None:
-        """Wait until the newest catalog is durable. The save may use the ballast, since the caller frees space next."""
+        """Wait until the newest catalog is durable. The save may use reserved space: the caller frees space next."""
         self._awaited = not self._saved.is_set()
         await self._saved.wait()
 
@@ -48,9 +49,11 @@ class CatalogWriter:
             await self._unsaved.wait()
             self._unsaved.clear()
             save = partial(self._save, self._topology)
+            if self._awaited:
+                save = partial(self._space.write_metadata, save)  # which may use the reserve
             began = self._clock.boottime()
             try:
-                await self._executor.run(partial(self._space.write_metadata, save) if self._awaited else save)
+                await self._executor.run(save)
             except OSError as error:
                 if error.errno not in FULL_ERRORS:
                     raise

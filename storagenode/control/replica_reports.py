@@ -1,4 +1,9 @@
-"""The reports of a node's single replicas, made again only when a replica has changed."""
+"""Describes each of a node's replicas for its reports to auto-admin (`reports.py`), and caches the descriptions.
+
+A replica's report is made again only when its `replica_state`, a cheap fingerprint, has changed. A *backfill* sends a
+partition's existing items to a new global index, which is then *filled*. A *seal* is the log entry that closes a
+partition when it splits.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +31,9 @@ SCAN_SECONDS = 0.9
 
 
 def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
-    """The first reason for which the replica does not work."""
-    replica, state = hosted.replica, hosted.health.state
+    """Return the first reason for which the replica does not work, or None if it works."""
+    replica = hosted.replica
+    state = hosted.health.state
     if hosted.store_state.is_postponed:
         return ReplicaProblem.REPLAYING
     problems = {
@@ -44,11 +50,13 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
 
 
 def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[bytes, bytes]) -> node_pb2.ReplicaReport:
-    """One replica as it is now. `filled`: the indexes that hold all of the partition.
+    """Build the report of one replica.
 
-    `sent`: the last key that each running backfill has sent, by reader.
+    `filled` has the ids of the indexes that hold all of the partition. `sent` has the last key that each running
+    backfill has sent, by the name of its reader.
     """
-    replica, applied = hosted.replica, hosted.partition.applied
+    replica = hosted.replica
+    applied = hosted.partition.applied
     membership = replica.committed_membership
     return node_pb2.ReplicaReport(
         partition=hosted.partition_id,
@@ -77,6 +85,7 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
 
 
 def _detail(hosted: HostedReplica) -> str:
+    """Return an explanation of the replica's problem for the operator, or "" if there is none."""
     if hosted.store_state.is_postponed:
         return "its store is being restored from its snapshot"
     if hosted.replica.lacks_state and not hosted.health.is_damaged:
@@ -85,8 +94,11 @@ def _detail(hosted: HostedReplica) -> str:
 
 
 def _split_report(hosted: HostedReplica) -> node_pb2.SplitReport | None:
-    if (seal := hosted.partition.lineage.seal) is None:
-        if (deferred := committed_seal(hosted.partition)) is not None:
+    """Return the progress of the partition's split, if it has one."""
+    seal = hosted.partition.lineage.seal
+    if seal is None:
+        deferred = committed_seal(hosted.partition)  # committed, but not applied yet
+        if deferred is not None:
             return node_pb2.SplitReport(split=split_to_wire(deferred.split))
         return hosted.split_report
     report = node_pb2.SplitReport(split=split_to_wire(seal.split), sealed_at=seal.position)
@@ -97,6 +109,7 @@ def _split_report(hosted: HostedReplica) -> node_pb2.SplitReport | None:
 
 
 def _backfills(hosted: HostedReplica, sent: Mapping[bytes, bytes]) -> list[node_pb2.JobProgress]:
+    """Return how far each unfinished backfill has come, as the hash of its last key."""
     return [
         node_pb2.JobProgress(
             job=index_job_id(int(reader.id)), checkpoint=sent.get(reader.name, reader.fill.through)[:HASH_SIZE]
@@ -107,7 +120,7 @@ def _backfills(hosted: HostedReplica, sent: Mapping[bytes, bytes]) -> list[node_
 
 
 def replica_state(hosted: HostedReplica, filled: frozenset[int]) -> tuple[object, ...]:
-    """Equal to an earlier one as long as `replica_report` would say the same. It takes a tenth of the time."""
+    """Return a value that stays equal while `replica_report` would say the same. It takes a tenth of the time."""
     replica = hosted.replica
     return (
         replica.replica,
@@ -122,7 +135,10 @@ def replica_state(hosted: HostedReplica, filled: frozenset[int]) -> tuple[object
 
 
 class ReplicaReports:
-    """Roles and memberships are always current. On a large node, positions and sizes may be `SCAN_SECONDS` old."""
+    """The cache of a node's replica reports, by partition.
+
+    Roles and memberships are always current. On a large node, positions and sizes may be `SCAN_SECONDS` old.
+    """
 
     def __init__(self, clock: Clock, replicas: ReplicaDirectory, propagation: Propagation) -> None:
         self._clock = clock
@@ -135,20 +151,20 @@ class ReplicaReports:
         self._scanned_at = NEVER
 
     def touch(self, partition: int) -> None:
-        """The partition's replica was opened or dropped, or has another role or membership."""
+        """Note that the partition's replica was opened or dropped, or has another role or membership."""
         self._touched[partition] = None
 
     def touch_all(self) -> None:
-        """The next report has every replica as it is then."""
+        """Make the next report show every replica as it is then."""
         self._scanned_at = NEVER
 
     def states(self) -> Mapping[int, object]:
-        """Each replica's `replica_state`, by partition."""
+        """Return each replica's `replica_state`, by partition."""
         self._refresh()
         return self._states
 
     def reports(self, partitions: frozenset[int] | None = None) -> list[node_pb2.ReplicaReport]:
-        """The reports of these partitions' replicas, or of all."""
+        """Return the reports of these partitions' replicas, or of all."""
         self._refresh()
         wanted = self._states if partitions is None else sorted(filter(self._states.__contains__, partitions))
         for partition in wanted:
@@ -159,18 +175,22 @@ class ReplicaReports:
         return [self._reports[partition] for partition in wanted if partition in self._reports]
 
     def _refresh(self) -> None:
+        """Update the states of the replicas that may have changed, and discard their outdated reports."""
         now = self._clock.boottime()
         touched, self._touched = self._touched, {}
         if len(self._states) <= SCAN_ALWAYS_MAX or now - self._scanned_at >= SCAN_SECONDS:
             self._scanned_at = now
             touched |= dict.fromkeys(self._states.keys() - self._replicas.open.keys())
             touched.update((hosted.partition_id, None) for hosted in self._watchlist())
-        new, gone = {}, []
+        new = {}
+        gone = []
         for partition in touched:
             if (hosted := self._replicas.get(partition)) is None:
                 gone.append(partition)
                 self._reports.pop(partition, None)
-            elif (state := replica_state(hosted, self._propagation.filled(hosted))) != self._states.get(partition):
+                continue
+            state = replica_state(hosted, self._propagation.filled(hosted))
+            if state != self._states.get(partition):
                 new[partition] = state
                 self._reports.pop(partition, None)
         self._states = changed(self._states, new, gone)

@@ -1,4 +1,8 @@
-"""Builds a node's reports to auto-admin."""
+"""Builds a storage node's reports to auto-admin: its disk, load, health, catalog version and replicas.
+
+`admin_session.py` sends them. It compares `Reports.state` with that of the last report, to choose between a full
+report, one with only the changed replicas, and a sign of life.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,7 @@ from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.replicas.node_parts import NodeParts
 
 HEARD_SECONDS = 1.0
-"""A node that has answered no beat for longer is not reported as heard."""
+"""A node that has answered no heartbeat for longer is not reported as heard."""
 DISK_STEP = 256 * 2**20
 """Smaller changes in free disk bytes do not trigger a report. On a small disk, the step is 1 % of its size."""
 
@@ -32,31 +36,28 @@ class ReportDelta(NamedTuple):
 
 
 class NodeState(NamedTuple):
-    """Compares equal while a report would be unchanged, apart from small changes in free disk space."""
+    """A fingerprint that stays equal while a report would be unchanged, apart from small changes in free disk space."""
 
     node: object
     replicas: Mapping[int, object]
     """By partition."""
 
     def since(self, told: NodeState) -> ReportDelta:
-        """The changes since an earlier state."""
+        """Return the changes since an earlier state."""
         ids = differing(told.replicas, self.replicas)
         gone = tuple(partition for partition in ids if partition not in self.replicas)
         return ReportDelta(frozenset(ids).difference(gone), gone)
 
 
 def ordered_drops(topology: Topology, node: int) -> list[tuple[int, int]]:
-    """The (partition, replica) pairs that `node` is ordered to drop."""
-    dropped = PartitionState.DROPPED
-    return [
-        (partition.id, replica)
-        for partition in where(topology.partitions, Partition.has_drop_orders)
-        for replica in (
-            [place.replica for place in partition.replicas if place.node == node]
-            if partition.state is dropped
-            else [order.replica for order in partition.dropping if order.node == node]
-        )
-    ]
+    """Return the (partition, replica) pairs that the catalog orders `node` to drop."""
+    drops: list[tuple[int, int]] = []
+    for partition in where(topology.partitions, Partition.has_drop_orders):
+        if partition.state is PartitionState.DROPPED:
+            drops += [(partition.id, place.replica) for place in partition.replicas if place.node == node]
+        else:
+            drops += [(partition.id, order.replica) for order in partition.dropping if order.node == node]
+    return drops
 
 
 class Reports:
@@ -75,7 +76,8 @@ class Reports:
         flush_counts: Callable[[], bytes],
     ) -> None:
         self._flush_counts = flush_counts  # for the roll call; the report's field for them is named `stamp`
-        self._is_encrypted, self._has_key_service = is_encrypted, has_key_service
+        self._is_encrypted = is_encrypted
+        self._has_key_service = has_key_service
         self._cpu = cpu
         self.replicas = ReplicaReports(parts.clock, parts.replicas, propagation)
         self._identity = parts.identity
@@ -91,8 +93,9 @@ class Reports:
         self._drops_of: Topology | None = None  # the catalog that orders them
 
     def report(self, news: ReportDelta | None = None) -> node_pb2.Report:
-        """The node's current state. With `news`, it includes only the replicas that changed."""
-        cpu, self._volume = self._cpu(), self._space.volume
+        """Return the node's current state. With `news`, it includes only the replicas that changed."""
+        cpu = self._cpu()
+        self._volume = self._space.volume
         return node_pb2.Report(
             cluster_id=self._identity.cluster_id,
             node=node_to_wire(self._place()),
@@ -120,7 +123,7 @@ class Reports:
         )
 
     def state(self) -> NodeState:
-        """A value that changes whenever there is something new to report."""
+        """Return a value that changes whenever there is something new to report."""
         replicas = self.replicas.states()
         space = self._space
         step = min(DISK_STEP, self._volume.size // 100) or DISK_STEP
@@ -130,8 +133,9 @@ class Reports:
         return NodeState((self._catalog.topology.at, self._catalog.gap, disk, health, self._dropped()), replicas)
 
     def sign_of_life(self) -> node_pb2.Report:
-        """A report that nothing has changed since the last one."""
-        identity, cpu = self._identity, self._cpu()
+        """Return a report that nothing has changed since the last one."""
+        identity = self._identity
+        cpu = self._cpu()
         record = common_pb2.NodeRecord(node=identity.node)
         return node_pb2.Report(
             cluster_id=identity.cluster_id,
@@ -144,15 +148,13 @@ class Reports:
         )
 
     def _dropped(self) -> list[int]:
-        """Replicas that this node was ordered to drop and that are not here, or not any more."""
+        """Return the replicas that this node was ordered to drop and that are not here, or not any more."""
         if self._drops_of is not self._catalog.topology:
-            self._drops_of, self._drops = (
-                self._catalog.topology,
-                ordered_drops(self._catalog.topology, self._identity.node),
-            )
+            self._drops = ordered_drops(self._catalog.topology, self._identity.node)
+            self._drops_of = self._catalog.topology
         return [replica for partition, replica in self._drops if not self._replicas.holds(partition, replica)]
 
     def _heard(self) -> list[int]:
-        """Other nodes that have lately answered a beat."""
+        """Return the other nodes that have lately answered a heartbeat."""
         since = self._clock.boottime() - HEARD_SECONDS
         return sorted(node for node, beats in self._peers.leads.items() if beats.last_answer_at > since)

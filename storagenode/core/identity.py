@@ -1,4 +1,9 @@
-"""A node's identity: the id generated at its first start on an empty disk, its cluster, and its start count."""
+"""Reads and writes the file that identifies a storage node's data directory.
+
+It has the id generated at the node's first start on an empty disk, its cluster, and its *incarnation*, which counts its
+starts. Other processes remember the incarnation, and how often the node has flushed its log, to detect that its disk
+has lost data (`trizone/replication/roll_call.py`).
+"""
 
 from __future__ import annotations
 
@@ -18,6 +23,9 @@ from trizone.storagenode.core.log_errors import LogCorrupt
 
 FILE_NAME = "identity.json"
 FORGOTTEN_STARTS_MAX = 100_000
+"""An accepted loss adds this to the incarnation, to pass those of any starts that the disk has forgotten."""
+FLUSH_COUNT_BITS = 48
+"""The bits of a flush count above these count the accepted losses."""
 WATCH_INTERVAL_S = 1.0
 _BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral", "ephemeral.new", "crash")
 """What an empty data directory may hold. The root of an ext4 volume has `lost+found`."""
@@ -30,7 +38,7 @@ class IdentityError(Exception):
 
 
 class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`incarnation` is raised durably at each start, before anything is sent."""
+    """The content of the identity file. `incarnation` is raised durably at each start, before anything is sent."""
 
     cluster_id: str
     node: int
@@ -38,23 +46,23 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     accepted_losses: int = 0
     """How often an operator has let the node go on after it lost data."""
     keeps_checkpoints: bool = False
-    """Older releases write to stores without regard for their checkpoints. Their first step removes this field."""
+    """Whether the release that ran last kept the stores' checkpoints valid. Older ones drop this field at start."""
 
     def counted(self, log_flushes: int) -> int:
-        """The node's count of flushes. An accepted loss lifts it above all that attesters have heard."""
-        return (self.accepted_losses << 48) + log_flushes
+        """Return the node's flush count. An accepted loss lifts it above all that other processes have heard."""
+        return (self.accepted_losses << FLUSH_COUNT_BITS) + log_flushes
 
 
 class DowngradeGuard:
     """Keeps older releases out of a folder with encrypted data, which they would delete as damaged."""
 
     def __init__(self, disk: Disk, directory: str, identity: Identity) -> None:
-        """Blocks. Raises OSError."""
+        """Read whether the folder is already marked as encrypted. Blocks. Raises OSError."""
         self._write = partial(_write, disk, directory, identity, is_encrypted=True)
         self.is_set = _is_encrypted(read_file(disk, f"{directory}/{FILE_NAME}"))
 
     def set(self) -> None:
-        """Encrypted data is on the disk, or about to be written. This blocks, once in the folder's life."""
+        """Mark the folder as encrypted, because it has such data or is about to. This blocks, once in its life."""
         if not self.is_set:
             with suppress(OSError):  # callers are in the middle of a step; the next one tries again
                 self._write()
@@ -64,7 +72,7 @@ class DowngradeGuard:
 def start_identity(
     disk: Disk, directory: str, cluster_id: str, random: RandomSource, forget_checkpoints: Callable[[], None]
 ) -> Identity:
-    """The identity for this start, already durable: a new node on an empty directory, else the same node once more.
+    """Save and return the identity for this start: a new node on an empty directory, else the next incarnation.
 
     Calls `forget_checkpoints` first if an older release ran last. Raises IdentityError.
     """
@@ -112,7 +120,7 @@ def accept_loss(disk: Disk, directory: str, cluster_id: str) -> None:
     )
     _write(disk, directory, lifted, is_encrypted=_is_encrypted(content))
     with closing(FlushCounts(disk, directory)) as counts:
-        counts.mark(0, 0)
+        counts.mark(owner=0, flushes=0)  # clears the saved count, which would prove the loss again
         counts.save(counts.heard)
 
 
@@ -126,11 +134,13 @@ def _write(disk: Disk, directory: str, identity: Identity, *, is_encrypted: bool
 
 
 def _next(directory: str, content: bytes, cluster_id: str) -> Identity:
+    """Decode the file's content, and return it with the next incarnation. Raises IdentityError."""
     try:
         last = msgspec.json.decode(content, type=Identity)
     except msgspec.DecodeError as error:
         raise IdentityError(f"{directory}/{FILE_NAME} cannot be read ({error}): {LogCorrupt.REMEDY}") from error
-    if (owner := last.cluster_id.removesuffix(_ENCRYPTED)) != cluster_id:
+    owner = last.cluster_id.removesuffix(_ENCRYPTED)
+    if owner != cluster_id:
         raise IdentityError(
             f"{directory} belongs to cluster {owner}, and this process was started for cluster {cluster_id}."
         )

@@ -1,4 +1,4 @@
-"""The newest catalog that a node knows."""
+"""Holds the newest catalog that a storage node knows. `storagenode/control/catalog_updates.py` keeps it current."""
 
 from __future__ import annotations
 
@@ -6,12 +6,13 @@ from trizone.cluster.catalog.topology import Topology
 
 
 class LocalCatalog:
-    """`gap`: an update was refused, so auto-admin must resend the whole catalog."""
+    """A shared reference to the node's view of the cluster's tables, partitions and nodes."""
 
     def __init__(self) -> None:
         self.topology = Topology()
         self.gap = False
+        """Whether the last update was refused, so that auto-admin must resend the whole catalog."""
 
     def current(self) -> Topology:
-        """`topology`, for the parts that take a function."""
+        """Return `topology`, for the parts that take a function."""
         return self.topology

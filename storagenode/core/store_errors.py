@@ -1,4 +1,4 @@
-"""The errors of stores."""
+"""Defines and classifies the errors of stores, the databases that hold the replicas' items (`storagenode/storage/`)."""
 
 from trizone.cluster.runtime.disk import FULL_ERRORS
 from trizone.dynamo.codec import CorruptItem
@@ -29,10 +29,10 @@ DAMAGE = (CorruptItem, StoreBroken)
 
 
 def is_out_of_space(error: BaseException) -> bool:
-    """Whether a store or a file failed for lack of space, so that the same call may succeed later."""
+    """Return whether a store or a file failed for lack of space, so that the same call may succeed later."""
     return isinstance(error, StoreFull) or (isinstance(error, OSError) and error.errno in FULL_ERRORS)
 
 
 def is_of_system(error: BaseException) -> bool:
-    """Whether a system call failed, which proves no damage. LMDB's own codes are negative."""
+    """Return whether a system call failed, which proves no damage. LMDB's own codes are negative."""
     return isinstance(error, OSError) or getattr(error.__cause__, "code", 0) > 0

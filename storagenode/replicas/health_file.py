@@ -1,4 +1,8 @@
-"""Keeps the health of the replicas that are not whole in a file, so that a restart does not forget it."""
+"""Saves which of a node's replicas are damaged or under repair, so that a restart does not forget it.
+
+`health.py` defines the states. A healthy replica is `WHOLE`, and is left out. The file has a CRC-32, and then a JSON
+object with each `ReplicaHealth` by replica id.
+"""
 
 from __future__ import annotations
 
@@ -20,13 +24,13 @@ from trizone.storagenode.storage import layout
 
 FILE_NAME: Final = "health"
 PAUSE_SECONDS: Final = 0.2
-"""After a power cut, thousands of replicas change their health at nearly the same time."""
+"""The pause between saves. After a power cut, thousands of replicas change their health at nearly the same time."""
 
 _log = logging.getLogger("trizone.storagenode.health_file")  # its released name in JSON logs
 
 
 class HealthFile:
-    """A CRC-32, and then a JSON object with each `ReplicaHealth` by replica id."""
+    """The background writer of the file. `saved` is what the file holds, by replica id."""
 
     def __init__(self, disk: Disk, folder: str, space: DiskSpace) -> None:
         """Read the file. Blocks. Raises OSError."""
@@ -60,7 +64,7 @@ class HealthFile:
 
 
 def load_healths(disk: Disk, folder: str) -> dict[int, ReplicaHealth]:
-    """The saved healths by replica id. Blocks. Raises OSError."""
+    """Return the saved healths by replica id; none if the file is missing or damaged. Blocks. Raises OSError."""
     if (content := read_file(disk, f"{folder}/{FILE_NAME}")) is not None:
         try:
             return msgspec.json.decode(layout.unchecked(content), type=dict[int, ReplicaHealth])

@@ -1,4 +1,8 @@
-"""Reads from the catalog how a node's replica begins, and whether it is to be dropped. The registry acts on that."""
+"""Reads from the catalog how a node's replica begins, and whether it is to be dropped. `registry.py` acts on that.
+
+A *place* is the catalog's record of a replica on a node. A *drop order* is auto-admin's instruction to delete one. A
+partition's *founders* are the first voters of its Raft group, and an *epoch* is a Raft term.
+"""
 
 from __future__ import annotations
 
@@ -25,34 +29,42 @@ class InitialState:
     is_new: bool
     log_only: bool = False
     doubt_seconds: float = 0.0
+    """How long its vote counts only in a unanimous election, because its log may lack the last flushes."""
 
 
 def is_to_go(hosted: HostedReplica, partition: Partition, place: ReplicaPlace | None) -> bool:
-    """Whether a drop order names this replica and the replica's log does not contradict it.
+    """Return whether to drop the replica: an order names it, and its log does not contradict that order.
 
     When a whole partition is dropped, only the committed membership counts, as reported to auto-admin. A pending change
     may have no quorum left to commit it.
     """
     replica = hosted.replica
-    held, agreed = replica.membership, replica.committed_membership
+    latest = replica.membership
+    committed = replica.committed_membership
     if partition.state is PartitionState.DROPPED:
         version = partition.membership_version
-        return place is not None and place.replica == replica.replica and version >= agreed.version
+        return place is not None and place.replica == replica.replica and version >= committed.version
     return any(
-        order.replica == replica.replica and may_drop(replica.replica, held, agreed, order.membership_version)
+        order.replica == replica.replica and may_drop(replica.replica, latest, committed, order.membership_version)
         for order in partition.dropping
     )
 
 
 def first_hard_state(partition: Partition, place: ReplicaPlace) -> HardState:
-    """Every founder begins with a vote for the first leader, so no other replica can win that epoch."""
+    """Return a new replica's epoch and vote.
+
+    Every founder begins with a vote for the first leader, so no other replica can win that epoch.
+    """
     if partition.first_leader and place.replica in partition.founders:
         return HardState(FIRST_EPOCH, partition.first_leader)
     return HardState(0, 0)
 
 
 def is_being_created(partition: Partition, topology: Topology) -> bool:
-    """Later, a founder without a log record may have lost its log, and only an election would show that."""
+    """Return whether the partition's table, or for an index its base table, is still CREATING.
+
+    After that, a founder without a log record may have lost its log, and only an election would show that.
+    """
     table = topology.table(partition.table)
     if table is not None and table.index_of:
         table = topology.table(table.index_of)
@@ -60,13 +72,13 @@ def is_being_created(partition: Partition, topology: Topology) -> bool:
 
 
 def founders(partition: Partition) -> Membership:
-    """The first voters, and where they were."""
+    """Return the partition's initial membership: its first voters, and their nodes."""
     places = [place for place in partition.replicas if place.replica in partition.founders]
     members = tuple(Member(place.replica, place.node, place.log_only) for place in places)
     return Membership(partition.founders, FIRST_VERSION, members)
 
 
 def is_log_only(partition: Partition | None, replica: int) -> bool:
-    """Whether the catalog lists the replica as a log replica."""
+    """Return whether the catalog lists the replica as a log replica, which votes but stores no items."""
     place = None if partition is None else partition.replica(replica)
     return place is not None and place.log_only
