@@ -19,7 +19,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trizone.autoadmin.archive.claim import DivergedError, FolderClaim
-from trizone.autoadmin.archive.context import ArchiverContext, refusal_of
+from trizone.autoadmin.archive.context import ArchiverContext, lock_reason
 from trizone.autoadmin.archive.forks import inherit_cluster_backups, with_fork
 from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.archive.pins import PINS
@@ -352,7 +352,7 @@ class Archiver:
         now = self._context.clock.boottime()
         topology = self._context.control.topology
         needs = self._context.needs()
-        followed = [key for key, each in needs.items() if each.follows and not refusal_of(topology, key)]
+        followed = [key for key, each in needs.items() if each.follows and not lock_reason(topology, key)]
         if not followed:
             self._began = now
         lags = [self.tables[table].lag_s for table in followed if table in self.tables]

@@ -76,7 +76,7 @@ class Turns:
                 self._free.release()
 
 
-def refusal_of(topology: Topology, table: int) -> str:
+def lock_reason(topology: Topology, table: int) -> str:
     """Return why a live table is locked; empty if it is not."""
     found = topology.live_table(table)
     return found.key_refusal.message if found and found.key_refusal else ""
@@ -91,7 +91,7 @@ async def table_cipher(
     """
     if ring is None:
         return await without_keys(keys)
-    if refusal := refusal_of(control.topology, table):
+    if refusal := lock_reason(control.topology, table):
         raise ArchiveKeyError(refusal)
     live = control.topology.live_table(table)
     if live is None or live.encryption != keys:

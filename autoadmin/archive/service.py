@@ -26,7 +26,7 @@ import msgspec
 
 from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.archive.archiver import Archiver
-from trizone.autoadmin.archive.context import ArchiverContext, refusal_of, table_cipher
+from trizone.autoadmin.archive.context import ArchiverContext, lock_reason, table_cipher
 from trizone.autoadmin.archive.needs import (
     Cut,
     Needs,
@@ -266,7 +266,7 @@ class ArchiveService:
         """
         if not manifest.covers(cut.source.period):
             return False
-        is_locked = bool(refusal_of(self._control.topology, cut.source.table))
+        is_locked = bool(lock_reason(self._control.topology, cut.source.table))
         if is_locked:
             return manifest.is_current and manifest.snapshots[-1].first >= manifest.sealed_since
         has_snapshot_after_damage = manifest.snapshots[-1].first >= manifest.damaged_at
@@ -281,7 +281,7 @@ class ArchiveService:
             return NO_ARCHIVE
         if not self._control.topology.enabled(Feature.ARCHIVE):
             return "Backups need the new version on every process: finish the upgrade, then try again"
-        if refusal := refusal_of(self._control.topology, table):
+        if refusal := lock_reason(self._control.topology, table):
             return refusal
         return "" if self._archiver is None else self._archiver.problem_of(table)
 

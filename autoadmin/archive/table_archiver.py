@@ -23,7 +23,7 @@ from trizone.autoadmin.archive.ages import latest_possible_ms
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.changes import ChangeCopy, GapError
 from trizone.autoadmin.archive.claim import DivergedError, FolderClaim
-from trizone.autoadmin.archive.context import ArchiverContext, refusal_of
+from trizone.autoadmin.archive.context import ArchiverContext, lock_reason
 from trizone.autoadmin.archive.needs import Cut, Needs, with_backup_moments
 from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.autoadmin.archive.sweep import Sweeper
@@ -234,7 +234,7 @@ class TableArchiver:
             await self._stop_following()
             self._next_copy_at = self._context.clock.boottime() + self._idle_pause_s()
         # The table is locked, because its encryption key cannot be used.
-        elif refusal_of(self._context.control.topology, self._table):  # the nodes keep the changes that are left
+        elif lock_reason(self._context.control.topology, self._table):  # the nodes keep the changes that are left
             self._changes = self._snapshot = None
             self._next_copy_at = self._context.clock.boottime() + self._idle_pause_s()
             cut = Cut(writer.folder.moment(self.manifest, self.manifest.latest), 0, 0, exact=False)

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from trizone.api.arns import Arns
-from trizone.api.partiql.parse import Parsed, check_together, parse
+from trizone.api.partiql.parse import Parsed, check_total_tokens, parse
 from trizone.api.partiql.planning import item_key, plan_select
 from trizone.api.partiql.statements import Delete, Exists, Insert, Select, Update, source_of
 from trizone.api.table_names import table_name
@@ -41,7 +41,7 @@ def on_statement(_operation: str, body: dict[str, Any], arns: Arns) -> Iterator[
 def on_statements(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
     """One permission per statement."""
     member = "TransactStatements" if operation == "ExecuteTransaction" else "Statements"
-    check_together(each["Statement"] for each in body[member])
+    check_total_tokens(each["Statement"] for each in body[member])
     for each in body[member]:
         try:
             ask = _asked_by(each["Statement"], each, arns)

@@ -11,7 +11,7 @@ from typing import Any, Final
 from trizone.api.arns import Arns
 from trizone.api.scaling import names
 from trizone.api.table_names import table_name
-from trizone.api.tables.replicas import others
+from trizone.api.tables.replicas import other_replicas_of
 from trizone.dynamo.table import ScalingDimension
 from trizone.router.access.key_permissions import on_key
 from trizone.router.access.permissions import given, on_objects, on_table, request_tags
@@ -131,7 +131,7 @@ def on_restore(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[Acc
 
 def _other_regions(name: str, arns: Arns) -> list[str]:
     table = arns.table_named(name)
-    return [replica.region for replica in others(table)] if table else []
+    return [replica.region for replica in other_replicas_of(table)] if table else []
 
 
 def _on_regions(

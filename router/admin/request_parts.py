@@ -12,7 +12,7 @@ from functools import cache
 from typing import Any, Final
 
 from trizone.api.members import RequestMember
-from trizone.api.partiql.parse import check_together, parse
+from trizone.api.partiql.parse import check_total_tokens, parse
 from trizone.api.partiql.statements import Exists
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.monitoring.request_feed import RequestPart
@@ -41,7 +41,7 @@ def parts_of_request(
 ) -> Iterator[RequestPart]:
     """Yield a part for each table, with keys and values only if `values`. A malformed request may raise anything."""
     assert operation.spec.members is not None
-    check_together(each["Statement"] for each in body.get("Statements") or body.get("TransactStatements") or ())
+    check_total_tokens(each["Statement"] for each in body.get("Statements") or body.get("TransactStatements") or ())
     by_table = defaultdict(list)
     for member, action in zip(operation.spec.members(operation.name, body), _actions(body), strict=True):
         by_table[member.table].append((member, action))

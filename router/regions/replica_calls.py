@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from trizone.api.tables.attachments import attachments_of, with_attachments
 from trizone.api.tables.contributor_insights import with_insights
-from trizone.api.tables.replicas import is_replica, others, replica_not_found
+from trizone.api.tables.replicas import is_replica, other_replicas_of, replica_not_found
 from trizone.api.tables.table_checks import check_table_class
 from trizone.api.tables.tags import check_set, keys_of, tags_of
 from trizone.api.tables.update_rules import with_class
@@ -59,7 +59,9 @@ async def check_unprotected(name: str, regions: Collection[str], context: Reques
         return
     table = await find_table(name, context)
     until = context.clock.boottime() + REMOVAL_WAIT_S
-    asked = [each.region for each in others(table) if each.region in regions and is_replica(table, each.region)]
+    asked = [
+        each.region for each in other_replicas_of(table) if each.region in regions and is_replica(table, each.region)
+    ]
     questions = [_ask(table, region, context, until) for region in asked]
     for replica in await asyncio.gather(*questions):
         if replica is None:  # its region did not answer

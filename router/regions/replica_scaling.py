@@ -10,7 +10,7 @@ from typing import Any
 
 from trizone.api.scaling.names import role_arn
 from trizone.api.scaling.settings import CONFIGURATION, describe_configuration
-from trizone.api.tables.replicas import others
+from trizone.api.tables.replicas import other_replicas_of
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.scaling import find_target
 from trizone.dynamo.table import ScalingDimension, Table
@@ -24,7 +24,7 @@ async def find_replicated_table(name: str, context: RequestContext) -> Table:
     name = own_table_name(name, context.region, context.account_id)
     await context.catalog.refresh()
     table = context.catalog.topology.table_named(name)
-    if table is None or not others(table):
+    if table is None or not other_replicas_of(table):
         raise ApiError("ResourceNotFoundException", f"Global table with name: '{name}' does not exist.")
     return table
 

@@ -19,7 +19,7 @@ from trizone.api.stacks.model import INTERRUPTED, LEASE_S, TABLE_TYPES, Property
 from trizone.api.stacks.planning import PROVIDERS, obsolete
 from trizone.api.stacks.provider import NestedParts, Step
 from trizone.api.stacks.store import StackStore
-from trizone.api.stacks.table_provider import PROTECTED, bare, own_table, unprotect
+from trizone.api.stacks.table_provider import PROTECTED, own_table, unprotect, without_replicas_and_scaling
 from trizone.api.stacks.takeover import forget_parts, taken_parts
 from trizone.cluster.runtime.tasks import start, stop
 from trizone.dynamo.errors import ApiError, resource_in_use
@@ -163,7 +163,10 @@ class StackOperation:
             if resource.type not in TABLE_TYPES:
                 await self.run_steps(resource, steps)
                 return
-            if (rest := bare(resource.definition)) not in (resource.definition, *resource.earlier):
+            if (rest := without_replicas_and_scaling(resource.definition)) not in (
+                resource.definition,
+                *resource.earlier,
+            ):
                 resource.earlier = [*(resource.earlier or [resource.definition]), rest]  # an update restores the others
             await self.run_steps(resource, steps[:-1])
             await self.calls.run(steps[-1], resource, check_again)

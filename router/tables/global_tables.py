@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from trizone.api.tables.replicas import VIEW, is_replica, others, status_of, with_replica
+from trizone.api.tables.replicas import VIEW, is_replica, other_replicas_of, status_of, with_replica
 from trizone.api.tables.table_checks import INVALID
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.regions import made_global, replica_of
@@ -55,12 +55,12 @@ def check_empty_with_stream(table: Table, items: int) -> None:
 
 def made_global_table(table: Table, group: Collection[str], region: str, regions: Collection[str], now: float) -> Table:
     """The table as a global table with replicas in all regions of `group`. Raises ApiError."""
-    if others(table) and table.global_version != VERSION:
+    if other_replicas_of(table) and table.global_version != VERSION:
         raise validation(
             f"{INVALID}DynamoDB global tables version {VERSION} is not supported. We recommend using DynamoDB global "
             f"tables version 2019.11.21, instead of version {VERSION} (Legacy)."
         )
-    if is_shown(table) or others(table):
+    if is_shown(table) or other_replicas_of(table):
         raise ApiError("GlobalTableAlreadyExistsException", f"Global table with name: '{table.name}' already exists")
     if region not in group:
         raise validation(f"{INVALID}The replication group must include the region {region}")
@@ -74,7 +74,7 @@ def made_global_table(table: Table, group: Collection[str], region: str, regions
 def replication_group(table: Table) -> list[tuple[str, str]]:
     """Name and status of every region that takes part, in order."""
     own = replica_of(table, table.region)
-    shown = [(replica.region, status_of(replica)) for replica in others(table)]
+    shown = [(replica.region, status_of(replica)) for replica in other_replicas_of(table)]
     if own is not None:
         shown.append((own.region, "ACTIVE"))
     return sorted(shown)

@@ -89,10 +89,10 @@ def with_regions(table: Table, body: Mapping[str, Any], context: RequestContext)
 
 
 def _check_no_replicas(table: Table, *, is_strict: bool) -> None:
-    present = [each for each in replicas.others(table) if replicas.is_replica(table, each.region)]
+    present = [each for each in replicas.other_replicas_of(table) if replicas.is_replica(table, each.region)]
     if present or table.journal is not None or table.global_version == "2017.11.29":
         raise validation(f"{MODE} parameter is unsupported on existing global table")
-    if is_strict and (replicas.others(table) or replicas.witnesses_of(table)):
+    if is_strict and (replicas.other_replicas_of(table) or replicas.witnesses_of(table)):
         raise _in_use(table)
 
 

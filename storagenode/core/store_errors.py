@@ -33,6 +33,6 @@ def is_out_of_space(error: BaseException) -> bool:
     return isinstance(error, StoreFull) or (isinstance(error, OSError) and error.errno in FULL_ERRORS)
 
 
-def is_of_system(error: BaseException) -> bool:
+def is_system_call_error(error: BaseException) -> bool:
     """Return whether a system call failed, which proves no damage. LMDB's own codes are negative."""
     return isinstance(error, OSError) or getattr(error.__cause__, "code", 0) > 0

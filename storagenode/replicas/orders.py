@@ -32,7 +32,7 @@ class InitialState:
     """How long its vote counts only in a unanimous election, because its log may lack the last flushes."""
 
 
-def is_to_go(hosted: HostedReplica, partition: Partition, place: ReplicaPlace | None) -> bool:
+def should_drop(hosted: HostedReplica, partition: Partition, place: ReplicaPlace | None) -> bool:
     """Return whether to drop the replica: an order names it, and its log does not contradict that order.
 
     When a whole partition is dropped, only the committed membership counts, as reported to auto-admin. A pending change

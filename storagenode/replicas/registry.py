@@ -25,7 +25,7 @@ from trizone.replication.membership import UNKNOWN, Membership
 from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
-from trizone.storagenode.core.store_errors import DAMAGE, StoreFull, is_of_system, is_out_of_space
+from trizone.storagenode.core.store_errors import DAMAGE, StoreFull, is_out_of_space, is_system_call_error
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
@@ -37,7 +37,7 @@ from trizone.storagenode.replicas.orders import (
     founders,
     is_being_created,
     is_log_only,
-    is_to_go,
+    should_drop,
 )
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.start import StoreStarter
@@ -160,7 +160,7 @@ class Replicas:
             return self._add(found.partition, found.replica, place, origin, store)
         except BaseException as error:
             store.close()
-            if not isinstance(error, DAMAGE) or is_of_system(error) or not store.applied().position:
+            if not isinstance(error, DAMAGE) or is_system_call_error(error) or not store.applied().position:
                 raise
             self._starter.set_aside(found.partition, found.replica, error)
             return None
@@ -194,7 +194,7 @@ class Replicas:
                 hosted.want_schema(table)
         if partition.id in self._changing:
             return
-        if hosted is not None and is_to_go(hosted, partition, place):
+        if hosted is not None and should_drop(hosted, partition, place):
             self._changing[partition.id] = hosted.replica.replica
             self._context.tasks.essential(self._drop(hosted))
         elif hosted is None and place is not None and self._is_to_open(partition, place):
@@ -419,7 +419,7 @@ class Replicas:
         try:
             return host(store)
         except DAMAGE as damage:
-            if is_of_system(damage) or store.applied().position:
+            if is_system_call_error(damage) or store.applied().position:
                 raise
             store.close()
             try:

@@ -20,7 +20,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.runtime.tasks import read_ahead
 from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
-from trizone.storagenode.core.store_errors import DAMAGE, StoreLocked, is_of_system
+from trizone.storagenode.core.store_errors import DAMAGE, StoreLocked, is_system_call_error
 from trizone.storagenode.replicas.health import WHOLE
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -288,7 +288,7 @@ class SnapshotCopier:
             return Staged(restoration, store)
         except BaseException as error:  # including cancellation: a store left open cannot be recreated
             restoration.discard()
-            if isinstance(error, DAMAGE) and not is_of_system(error):
+            if isinstance(error, DAMAGE) and not is_system_call_error(error):
                 raise RowsDamaged(str(error)) from error
             raise
 
@@ -372,7 +372,7 @@ def _reporting_damage(hosted: HostedReplica) -> Iterator[None]:
     try:
         yield
     except DAMAGE as error:
-        if not is_of_system(error):
+        if not is_system_call_error(error):
             hosted.found_damage(error)
         raise RowsDamaged(str(error)) from error
 

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.storagenode.core.store_errors import DAMAGE, ReadInterrupted, is_of_system
+from trizone.storagenode.core.store_errors import DAMAGE, ReadInterrupted, is_system_call_error
 from trizone.storagenode.storage.integrity.verification import require_intact
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Store, StoreError
@@ -56,6 +56,6 @@ async def require_whole(
         if not walk.whole:
             raise ReadInterrupted("the store was replaced or has grown while it was verified")
     except DAMAGE as error:
-        if is_of_system(error):
+        if is_system_call_error(error):
             raise
         raise RowsDamaged(str(error)) from error

@@ -7,7 +7,7 @@ import logging
 from trizone.replication.log import LogSummary
 from trizone.replication.membership import UNKNOWN, Membership
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
-from trizone.storagenode.core.store_errors import is_of_system, is_out_of_space
+from trizone.storagenode.core.store_errors import is_out_of_space, is_system_call_error
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder
@@ -43,7 +43,7 @@ def reject_snapshot(folder: SnapshotFolder, snapshot: Snapshot, error: Exception
     """Delete a snapshot whose restore has failed. If the error proves no damage, raise it instead. Blocks."""
     if is_out_of_space(error):
         raise error
-    if is_of_system(error) or isinstance(error, StoreUnknown):  # the snapshot may be intact, and the only copy
+    if is_system_call_error(error) or isinstance(error, StoreUnknown):  # the snapshot may be intact, and the only copy
         _log.error("snapshot %s cannot be restored now, and is kept: %s", snapshot.name, error)
         raise error
     _log.error("the snapshot of partition %d is of no use: %s", snapshot.partition, error)

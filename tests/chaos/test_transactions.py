@@ -20,7 +20,7 @@ from tests.chaos.harness.real_cluster import RealCluster, running_cluster
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.workloads import WorkloadClient
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS, BankWorkload, table_definition
-from trizone.scenario.checkers.bank import Bank, wrong_books
+from trizone.scenario.checkers.bank import Bank, bank_violations
 
 SEED = 20_267
 CLIENTS = 16
@@ -67,7 +67,7 @@ async def moved_under_kills(data: Path, targets: Sequence[Target], report: Repor
     done = Counter(transfer.done for transfer in bank.transfers)
     report.say(f"transactions: {done[True]} done, {done[False]} refused, {done[None]} unclear, {bank.looks} looks")
     assert bank.wrong == []
-    assert list(wrong_books(items, bank)) == []
+    assert list(bank_violations(items, bank)) == []
     assert done[True] > 10 * len(targets)
     assert bank.looks > 0
 

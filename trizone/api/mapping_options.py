@@ -132,7 +132,7 @@ def with_tags(mapping: EventSourceMapping, added: dict[str, str], removed: tuple
     return replace(mapping, tags=tuple(sorted(kept.items())))
 
 
-def shown(mapping: EventSourceMapping, arns: Arns, result: str, state: str = "") -> Body:
+def describe_mapping(mapping: EventSourceMapping, arns: Arns, result: str, state: str = "") -> Body:
     """Return the mapping as Lambda's EventSourceMappingConfiguration, with `result` as its LastProcessingResult.
 
     `state` overrides Enabled or Disabled. Changes apply at once, so only the response to a change needs it.

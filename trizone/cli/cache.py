@@ -116,7 +116,7 @@ def _control(arguments: argparse.Namespace) -> None:
     """Send `flush`, `advance` or `statistics` to the running caches, and print the result."""
     from trizone.cache.control import CacheCommand, dax_signature, send_command
     from trizone.cli.report import print_json
-    from trizone.toolkit.client.dynamo_client import trusting
+    from trizone.toolkit.client.dynamo_client import client_tls_context
 
     def variable(name: str) -> str:
         return os.environ.get(f"AWS_{name}", "").strip()
@@ -134,7 +134,7 @@ def _control(arguments: argparse.Namespace) -> None:
             secret = variable("SECRET_ACCESS_KEY")
             token = variable("SESSION_TOKEN")
             command.signature = dax_signature(key, secret, token, region, time.time())
-        tls = trusting(authorities or variable("CA_BUNDLE")) if scheme == "daxs" else None
+        tls = client_tls_context(authorities or variable("CA_BUNDLE")) if scheme == "daxs" else None
         statistics = send_command(host, port, tls, command)
     if arguments.action == "flush":
         print("The cache is empty.")

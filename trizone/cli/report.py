@@ -13,7 +13,7 @@ import msgspec
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.clients.commands import NodeStatus
 from trizone.toolkit.client.clock_status import describe_clocks
-from trizone.toolkit.client.sickness_status import describe_sickness
+from trizone.toolkit.client.sickness_status import describe_impairments
 from trizone.toolkit.client.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus, health_of
 from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, counted, print_table, printable
 
@@ -68,7 +68,7 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     else:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         print("\n--details shows every partition and replica, --table NAME those of one table.")
-    for finding, remedy in describe_sickness(status.impaired, status.slow_nodes, status.broken_links):
+    for finding, remedy in describe_impairments(status.impaired, status.slow_nodes, status.broken_links):
         print(f"\n{printable(finding)}\n  {printable(remedy)}")
     _show_problems(status)
     for line in describe_clocks(status.clocks):

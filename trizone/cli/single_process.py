@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import uvloop
 
-from trizone.cli.stacks.commands import template_words
+from trizone.cli.stacks.commands import template_argv
 from trizone.cli.stacks.seeds import wants_seeds
 from trizone.cluster.configuration import with_values
 from trizone.cluster.settings import RouterSettings, SettingsError
@@ -64,7 +64,7 @@ def run_with_server(arguments: argparse.Namespace, command: list[str]) -> int:
     """Run the user's command against a temporary server, and return the command's exit code."""
     if not command:
         raise CommandError("Name the command, as in: trizone run -- npm test")
-    up = UpOptions(DATA_DEFAULT, arguments.port, stack=tuple(template_words(arguments)), seed=arguments.seed)
+    up = UpOptions(DATA_DEFAULT, arguments.port, stack=tuple(template_argv(arguments)), seed=arguments.seed)
     arguments.set = [("root_status", "400"), ("strict", _strict_by_default()), *arguments.set]
     region = arguments.region or os.environ.get("AWS_REGION") or region_in(os.environ)
     if arguments.check:

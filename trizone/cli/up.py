@@ -13,7 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from trizone.cli.stacks.commands import add_template_options, template_words
+from trizone.cli.stacks.commands import add_template_options, template_argv
 from trizone.cluster.runtime import image
 from trizone.cluster.runtime.imports import without_garbage_collection
 from trizone.errors import CommandError
@@ -349,7 +349,7 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
         console_port=arguments.console_port,
         dax_port=arguments.dax_port,
         container=arguments.command == "container",
-        stack=tuple(template_words(arguments)),
+        stack=tuple(template_argv(arguments)),
         seed=arguments.seed,
         append=arguments.append,
     )
@@ -393,7 +393,7 @@ def _run_pytest(arguments: argparse.Namespace, command: list[str]) -> int:
     from trizone.testing.server.pytest_program import run_pytest
 
     given = [name for name in ("isolate", "port", "region", "seed", "set") if getattr(arguments, name)]
-    if given or template_words(arguments):
+    if given or template_argv(arguments):
         option = given[0] if given else "stack"
         raise CommandError(f"--{option} does not go with --pytest, whose plugin starts its own server.")
     options = ["--trizone-check" if arguments.check else "--trizone"]

@@ -25,7 +25,7 @@ from trizone.formats.rows import (
     Rows,
     error_row,
 )
-from trizone.formats.sheets.columns import HEADER_LINES_MAX, Record, has_keys, no_header, sheet_rows
+from trizone.formats.sheets.columns import HEADER_LINES_MAX, Record, has_keys, no_header_message, sheet_rows
 from trizone.formats.signatures import START_BYTES, signature_of
 from trizone.formats.streams import is_decoded, peek_lines
 
@@ -73,7 +73,7 @@ def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
     first = lines[filled[0]].strip()[:200]
     if not is_decoded(first):
         raise NotUtf8Error
-    raise FileError(no_header(options.keys, first))
+    raise FileError(no_header_message(options.keys, first))
 
 
 class _Lines:

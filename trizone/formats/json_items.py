@@ -36,7 +36,7 @@ from trizone.formats.sdk_values import (
 )
 from trizone.formats.streams import is_decoded
 
-TAGGED: Final = "tagged-json"
+TAGGED_DIALECT: Final = "tagged-json"
 """The --format in which plain items have sets and binary values, as {"$SS": …} and {"$B": …}."""
 NOT_AN_OBJECT: Final = "Expected an object with the attributes of an item"
 exact: Final = json.JSONDecoder(parse_float=ExactNumber, parse_int=ExactNumber, parse_constant=ExactNumber).decode
@@ -119,11 +119,13 @@ class JsonItems:
                 if type(each) is dict and len(each) == 1 and _is_valid({name: each}):
                     advice = "but the key is plain, so it is stored as a map; give all attributes a type, or none"
                     self.findings.note("mixed", line, f"{name!r} looks like DynamoDB JSON, {advice}")
-            elif self.options.dialect == TAGGED:
+            elif self.options.dialect == TAGGED_DIALECT:
                 item[name] = tagged
             else:
-                advice = f"which is stored as a map; to store a set or a binary value, add --format {TAGGED}"
-                self.findings.note(TAGGED, line, f'{name!r} has an object such as {{"$SS": …}} or a Buffer, {advice}')
+                advice = f"which is stored as a map; to store a set or a binary value, add --format {TAGGED_DIALECT}"
+                self.findings.note(
+                    TAGGED_DIALECT, line, f'{name!r} has an object such as {{"$SS": …}} or a Buffer, {advice}'
+                )
         return item
 
     def _without_missing(self, line: int, item: Any) -> Any:

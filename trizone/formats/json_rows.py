@@ -13,7 +13,7 @@ from typing import Final
 
 from trizone.formats.json_items import JsonItems, decoded
 from trizone.formats.json_text import LINE_LENGTH_MAX, TOO_LONG, JsonText, TooLargeError, outline_of
-from trizone.formats.json_wrappers import LISTS, Walk
+from trizone.formats.json_wrappers import LISTS_DIALECT, JsonWalker
 from trizone.formats.rows import (
     FileError,
     FileRow,
@@ -43,7 +43,7 @@ def json_rows(lines: Iterator[str], options: ReadOptions, findings: Findings) ->
         return
     items = JsonItems(options, findings)
     start, lines = peek_lines(lines, SAMPLE_LINES)
-    if options.dialect == LISTS or _is_document([line for line in start if not line.isspace()], items):
+    if options.dialect == LISTS_DIALECT or _is_document([line for line in start if not line.isspace()], items):
         yield from _document_rows(JsonText(lines, options), items, "file")
         return
     for number, line in enumerate(_whole_lines(lines), 1):
@@ -137,7 +137,7 @@ def _from_hive(text: str) -> str:
 
 def _document_rows(text: JsonText, items: JsonItems, unit: str) -> Rows:
     """Yield the rows of a sequence of values. A syntax error ends the `unit`, which is "file" or "line"."""
-    walk = Walk(text, items)
+    walk = JsonWalker(text, items)
     try:
         while text.peek():
             yield from walk.value(top=True)

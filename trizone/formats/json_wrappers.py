@@ -20,9 +20,9 @@ from trizone.formats.json_text import HEAD_LENGTH, JsonText, Outline, string_at
 from trizone.formats.plain_json import parse_exact
 from trizone.formats.rows import NESTED_TOO_DEEPLY, FileRow, error_row
 from trizone.formats.workbench import has_auto_scaling, table_request
-from trizone.formats.write_requests import ACTIONS, MEMBERS, action_row, folded, request_row, stream_row, table_in
+from trizone.formats.write_requests import ACTIONS, MEMBERS, action_row, folded, request_row, stream_row, table_name_of
 
-LISTS: Final = "lists"
+LISTS_DIALECT: Final = "lists"
 """The --format in which a file is an object with a list of items for each table."""
 TABLES_MAX: Final = 2_500
 """DynamoDB's default quota for a region."""
@@ -62,7 +62,7 @@ _OBJECTS: Final = re.compile(r"\[\s*\{")
 _WRITES: Final = re.compile(r'\[\s*\{\s*"(put|delete)_?request"', re.IGNORECASE)
 
 
-class Walk:
+class JsonWalker:
     """A pass through one JSON text. Each method consumes the next value, and raises what `JsonText` raises."""
 
     def __init__(self, text: JsonText, items: JsonItems) -> None:
@@ -142,7 +142,7 @@ class Walk:
 
     def _small_record(self, top: bool) -> FileRow | None:
         """Read the next object if it is a short record, which needs no outline. Else return None without moving."""
-        if top and self.items.options.dialect == LISTS:
+        if top and self.items.options.dialect == LISTS_DIALECT:
             return None
         try:
             length = self.text.measure(HEAD_LENGTH)
@@ -159,12 +159,12 @@ class Walk:
         return row
 
 
-def _response(walk: Walk, outline: Outline) -> FileRows:
+def _response(walk: JsonWalker, outline: Outline) -> FileRows:
     """Yield the items in a saved response, and record whether more pages follow it."""
     text = walk.text
     findings = walk.items.findings
     cursor = ""
-    table = table_in(string_at(outline.get("tablename", "")))
+    table = table_name_of(string_at(outline.get("tablename", "")))
     for given in text.members():
         name = folded(given)
         line = text.line
@@ -181,7 +181,7 @@ def _response(walk: Walk, outline: Outline) -> FileRows:
                 yield from _response(walk, _folded(text.outline()))
         elif name == "responses":
             for each in text.members():
-                yield from walk.each(walk.item, table_in(each))
+                yield from walk.each(walk.item, table_name_of(each))
         elif name in ("table", "tabledescription") and text.peek() == "{":
             yield from walk.define(walk.small)
         else:
@@ -199,13 +199,13 @@ def _response(walk: Walk, outline: Outline) -> FileRows:
         findings.cursor = cursor
 
 
-def _batch(walk: Walk, _: Outline) -> FileRows:
+def _batch(walk: JsonWalker, _: Outline) -> FileRows:
     """Yield the writes in an object that has a list of them for each table, as in BatchWriteItem."""
     for table in walk.text.members():
-        yield from walk.each(partial(walk.record, action_row), table_in(table))
+        yield from walk.each(partial(walk.record, action_row), table_name_of(table))
 
 
-def _request_items(walk: Walk, outline: Outline) -> FileRows:
+def _request_items(walk: JsonWalker, outline: Outline) -> FileRows:
     for _ in walk.only("requestitems", "unprocesseditems"):
         yield from _batch(walk, outline)
 
@@ -213,7 +213,7 @@ def _request_items(walk: Walk, outline: Outline) -> FileRows:
 def _list_in(member: str, row_of: Callable[[JsonItems, int, Any], FileRow]) -> Read:
     """Return a reader that converts each element of the array `member` with `row_of`."""
 
-    def read(walk: Walk, _outline: Outline) -> FileRows:
+    def read(walk: JsonWalker, _outline: Outline) -> FileRows:
         for _ in walk.only(member):
             yield from walk.each(partial(walk.record, row_of))
 
@@ -225,7 +225,7 @@ def _one(row_of: Callable[[JsonItems, int, Any], FileRow]) -> Read:
     return lambda walk, _: iter([walk.record(row_of)])
 
 
-def _description(walk: Walk, _: Outline) -> FileRows:
+def _description(walk: JsonWalker, _: Outline) -> FileRows:
     """Record a table's description, with the members that `trizone table export` writes beside it."""
 
     def table() -> Any:
@@ -236,7 +236,7 @@ def _description(walk: Walk, _: Outline) -> FileRows:
     return walk.define(table)
 
 
-def _tables_and_writes(walk: Walk, outline: Outline) -> FileRows:
+def _tables_and_writes(walk: JsonWalker, outline: Outline) -> FileRows:
     for name in walk.only("tables", "items"):
         if name == "items":
             yield from _batch(walk, outline)
@@ -245,7 +245,7 @@ def _tables_and_writes(walk: Walk, outline: Outline) -> FileRows:
                 yield from walk.define(walk.small)
 
 
-def _model(walk: Walk, _: Outline) -> FileRows:
+def _model(walk: JsonWalker, _: Outline) -> FileRows:
     """Yield the items of a NoSQL Workbench model."""
     walk.items.is_model = True
     for _member in walk.only("datamodel"):
@@ -253,7 +253,7 @@ def _model(walk: Walk, _: Outline) -> FileRows:
             yield from _model_table(walk)
 
 
-def _model_table(walk: Walk) -> FileRows:
+def _model_table(walk: JsonWalker) -> FileRows:
     """Yield the items of one table of a model, and record its definition."""
     text = walk.text
     line = text.line
@@ -282,7 +282,7 @@ def _model_table(walk: Walk) -> FileRows:
     yield from walk.define(request)
 
 
-def _facet(walk: Walk, table: str) -> FileRows:
+def _facet(walk: JsonWalker, table: str) -> FileRows:
     name = string_at(walk.text.outline().get("FacetName", "")) if walk.text.peek() == "{" else ""
     for _ in walk.only("tabledata"):
         for row in walk.each(walk.item, table):
@@ -290,7 +290,7 @@ def _facet(walk: Walk, table: str) -> FileRows:
             yield row
 
 
-def _lists(walk: Walk, _: Outline) -> FileRows:
+def _lists(walk: JsonWalker, _: Outline) -> FileRows:
     """Yield the items of an object that has a list for each table."""
     line = walk.text.line
     has_lists = False
@@ -299,16 +299,18 @@ def _lists(walk: Walk, _: Outline) -> FileRows:
             has_lists = True
             yield from walk.each(walk.item, name)
         else:
-            walk.items.findings.note(LISTS, walk.text.line, f"{name!r} is skipped, like all members that are no lists")
+            walk.items.findings.note(
+                LISTS_DIALECT, walk.text.line, f"{name!r} is skipped, like all members that are no lists"
+            )
             walk.text.skip()
     if not has_lists:
-        yield FileRow(line, error=f"The object has no lists, which --format {LISTS} expects")
+        yield FileRow(line, error=f"The object has no lists, which --format {LISTS_DIALECT} expects")
 
 
 def _refusal(cause: str) -> Read:
     """Return a reader that skips the object with this error."""
 
-    def read(walk: Walk, _: Outline) -> FileRows:
+    def read(walk: JsonWalker, _: Outline) -> FileRows:
         yield FileRow(walk.text.line, error=cause)
         walk.text.skip()
 
@@ -378,7 +380,7 @@ WRAPPERS: Final = (
     ),
 )
 _NOT_AN_ITEM: Final = _refusal(
-    f"The object lacks the key and has lists of objects; to import each into a table of its name, add --format {LISTS}"
+    f"The object lacks the key and has lists of objects; to import each into a table of its name, add --format {LISTS_DIALECT}"
 )
 
 
@@ -386,7 +388,7 @@ def recognise(outline: Outline, items: JsonItems, *, top: bool = False) -> Read 
     """Return the reader for an object, or None to read it as an item. `top` says that it is in no array."""
     if top and outline.keys() <= _SCAN and outline.get("Items", "").startswith("["):
         return _response
-    if top and items.options.dialect == LISTS:
+    if top and items.options.dialect == LISTS_DIALECT:
         known = recognise(outline, items)
         return known if known in (_description, _model, _batch) else _lists
     if items.is_record(outline):

@@ -91,7 +91,7 @@ def request_row(items: JsonItems, line: int, value: object, operation: str = "")
     if (given := members.get(subject.lower())) is None:
         raise ValueError(f"The request has no {subject}")
     row = FileRow(line, items.item(line, given), deleted=operation == "DeleteItem")
-    row.table = table_in(str(members.get("tablename") or ""))
+    row.table = table_name_of(str(members.get("tablename") or ""))
     if values := clauses.get("ExpressionAttributeValues"):
         clauses["ExpressionAttributeValues"] = items.item(line, values, like=given)
     if clauses or operation == "UpdateItem":
@@ -114,7 +114,7 @@ def stream_row(items: JsonItems, line: int, value: object) -> FileRow:
         item = _decoded_once({"M": item})["M"]
     whole, dot, fraction = str(change.get("approximatecreationdatetime") or "").partition(".")
     time = whole.zfill(32) + dot + fraction if whole else ""  # padded, so that it sorts as text
-    table = table_in(str(record.get("tablename") or record.get("eventsourcearn") or ""))
+    table = table_name_of(str(record.get("tablename") or record.get("eventsourcearn") or ""))
     return FileRow(line, item, deleted=deleted, replaces=True, time=time, table=table)
 
 
@@ -140,6 +140,6 @@ def _decoded_once(value: Any) -> Any:
     return value
 
 
-def table_in(name: str) -> str:
+def table_name_of(name: str) -> str:
     """Return the table's name from the ARN of a table or stream. A plain name is returned as it is."""
     return name.partition("/")[2].partition("/")[0] if name.startswith("arn:") else name

@@ -22,7 +22,7 @@ from trizone.errors import ClientError, CommandError
 from trizone.scenario.checks import ScenarioCheck
 from trizone.scenario.chronicle import Chronicle
 from trizone.scenario.definition import Expectations
-from trizone.scenario.health import StatusChanges, ailment_of, laggard_in
+from trizone.scenario.health import StatusChanges, describe_lagging_replica, health_problem
 from trizone.scenario.lease import FaultLease
 from trizone.scenario.report import RunReport
 from trizone.scenario.threads import RepeatingThread
@@ -122,10 +122,10 @@ class Experiment:
         while True:
             try:
                 status = self.cluster.status()
-                ailment = ailment_of(status)
+                ailment = health_problem(status)
                 if not ailment:
                     first_whole = first_whole or status
-                    ailment = laggard_in(status, first_whole)
+                    ailment = describe_lagging_replica(status, first_whole)
             except ClientError as error:
                 ailment = str(error).rstrip(".")
             if not ailment or time.monotonic() > deadline:

@@ -17,7 +17,7 @@ _REPAIRS: dict[str, str] = {
 }
 
 
-def ailment_of(status: Status) -> str:
+def health_problem(status: Status) -> str:
     """Return the first reason why the cluster is unhealthy, or "" if it is healthy."""
     if silent := _silent(status):
         return f"{min(silent)} does not answer"
@@ -31,7 +31,7 @@ def ailment_of(status: Status) -> str:
     return ""
 
 
-def laggard_in(status: Status, earlier: Status) -> str:
+def describe_lagging_replica(status: Status, earlier: Status) -> str:
     """Describe a replica that still lacks entries that its partition had applied `earlier`, or return ""."""
     applied = {each.partition: max(replica.applied or 0 for replica in each.replicas) for each in earlier.partitions}
     for each in status.partitions:
@@ -63,7 +63,7 @@ class StatusChanges:
         events = [*self._processes(status, at), *self._elections(status, at), *self._rebuilds(status, at)]
         if self._down or self._has_failure(status):
             self._is_ailing = True
-        elif self._is_ailing and not ailment_of(status):
+        elif self._is_ailing and not health_problem(status):
             self._is_ailing = False
             events.append(RunEvent(at, "recovery", "The cluster is whole again."))
         return events

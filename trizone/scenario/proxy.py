@@ -16,7 +16,7 @@ from trizone.api.http.server import BODY_MAX
 from trizone.cluster.catalog.mappings import API_PATH as MAPPINGS_PATH
 from trizone.cluster.catalog.mappings import HOST_PATH
 from trizone.scenario.history import SeenRequest, seen
-from trizone.toolkit.client.dynamo_client import trusting
+from trizone.toolkit.client.dynamo_client import client_tls_context
 from trizone.toolkit.client.target import parse_endpoint
 from trizone.toolkit.local.ports import HOST
 
@@ -34,7 +34,9 @@ class RecordingProxy(ThreadingHTTPServer):
         super().__init__((HOST, port), _Forwarder)
         self.endpoint = f"http://{HOST}:{self.server_port}"
         self.upstream = parse_endpoint(endpoint)
-        self.trusted = trusting(os.environ.get("AWS_CA_BUNDLE", "")) if self.upstream.scheme == "https" else None
+        self.trusted = (
+            client_tls_context(os.environ.get("AWS_CA_BUNDLE", "")) if self.upstream.scheme == "https" else None
+        )
         self.before = before
         self.requests: list[SeenRequest] = []
         self.in_flight: dict[object, tuple[float, str, bytes]] = {}

@@ -11,9 +11,9 @@ from trizone.scenario.definition import Scenario
 from trizone.scenario.experiment import Experiment
 from trizone.scenario.preflight import check_deployment, check_faults
 from trizone.scenario.report import RunReport
-from trizone.scenario.targets import with_names_of
+from trizone.scenario.targets import with_cluster_names
 from trizone.scenario.timeline import FaultTimeline
-from trizone.scenario.verdicts import faults_met
+from trizone.scenario.verdicts import check_faults_took_effect
 from trizone.toolkit.client.target import Endpoint, parse_endpoint
 
 
@@ -32,7 +32,7 @@ def run_scenario(
         with Experiment(endpoint) if endpoint else _on_temporary_cluster(scenario) as experiment:
             if is_shared:
                 if scenario.is_shipped:
-                    scenario = with_names_of(scenario, experiment.status)
+                    scenario = with_cluster_names(scenario, experiment.status)
                 check_deployment(scenario, experiment)
             if command:
                 from trizone.scenario.program import run_program  # late, because it loads the router's APIs
@@ -49,7 +49,7 @@ def _run_workload(experiment: Experiment, scenario: Scenario, *, is_shared: bool
     with experiment.workload(scenario.expect, partial(check_faults, scenario, experiment)) as tables:
         timeline = FaultTimeline(scenario, experiment, lambda: tables, is_shared=is_shared)
         timeline.follow()
-        experiment.checks.append(faults_met("workload", scenario, timeline.spans))
+        experiment.checks.append(check_faults_took_effect("workload", scenario, timeline.spans))
 
 
 @contextmanager

@@ -41,7 +41,7 @@ def for_tables(fault: Fault, tables: Sequence[str], status: Status) -> list[Faul
     return copies[:1] if fault.kind in LEADER_KINDS else copies
 
 
-def with_names_of(scenario: Scenario, status: Status) -> Scenario:
+def with_cluster_names(scenario: Scenario, status: Status) -> Scenario:
     """Replace the names in a shipped scenario by this cluster's zones, their first nodes, and its first router."""
     nodes = [each for each in status.processes if each.role == "storagenode"]
     names: dict[str | None, str] = {_SHIPPED_ROUTER: _first_router(status)}

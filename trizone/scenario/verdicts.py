@@ -43,7 +43,7 @@ def checks_of(run: ScenarioRun) -> Iterator[ScenarioCheck]:
     expect = run.scenario.expect
     ending = "ran until the end" if run.exit_code is None else how_it_ended(run.exit_code)
     yield ScenarioCheck("program", not run.exit_code, "the program does not fail", f"it {ending}")
-    yield faults_met("program", run.scenario, run.faults)
+    yield check_faults_took_effect("program", run.scenario, run.faults)
     calls = [call for call in run.calls if call[0].began <= run.ended]
     for access, limit in (("write", expect.write_pause_under), ("read", expect.read_pause_under)):
         if limit is not None:
@@ -63,7 +63,7 @@ def checks_of(run: ScenarioRun) -> Iterator[ScenarioCheck]:
         yield _item_check("doubled_writes", "nothing is applied twice", run.items.repeated, run.items)
 
 
-def faults_met(client: str, scenario: Scenario, spans: list[FaultSpan]) -> ScenarioCheck:
+def check_faults_took_effect(client: str, scenario: Scenario, spans: list[FaultSpan]) -> ScenarioCheck:
     """Check that each fault was set, lasted as long as it should, and affected a request if it acts on requests."""
     missed = [f"{each.label}: {each.problem}" for each in spans if each.problem]
     missed += [f"no request matched {each.label}" for each in spans if each.hits == 0]

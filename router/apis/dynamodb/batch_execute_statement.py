@@ -7,7 +7,7 @@ from typing import Any
 
 import orjson
 
-from trizone.api.partiql.parse import check_together, parse
+from trizone.api.partiql.parse import check_total_tokens, parse
 from trizone.api.partiql.statements import Exists, Select, Statement, is_read, source_of
 from trizone.cluster.cost import FREE, Cost, item_cost, read_size, write_cost
 from trizone.cluster.failures import error_of
@@ -55,7 +55,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 
 def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
-    check_together(member["Statement"] for member in body["Statements"])
+    check_total_tokens(member["Statement"] for member in body["Statements"])
     members = yield from map_steps(lambda member: _parsed(member, context), body["Statements"])
     kinds = {is_read(member.statement) for member in members if member.statement is not None}
     if len(kinds) > 1:

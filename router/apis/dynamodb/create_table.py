@@ -91,7 +91,7 @@ def table_of(body: dict[str, Any], context: RequestContext) -> Table:
     )
     vector_checks.check_vector_table(table)
     require_table_features(table, context)
-    warm_throughput.check_first(warm, table)
+    warm_throughput.check_initial_warm_throughput(warm, table)
     for index, element in zip(table.global_indexes, body.get("GlobalSecondaryIndexes") or (), strict=True):
         check_units(table, index, element)
     return msgspec.structs.replace(

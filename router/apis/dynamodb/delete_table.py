@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from trizone.api.tables.index_updates import check_table_can_go
-from trizone.api.tables.replicas import leaving, others
+from trizone.api.tables.index_updates import check_table_deletable
+from trizone.api.tables.replicas import leaving, other_replicas_of
 from trizone.api.tables.table_description import describe_deleted
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.dynamo.errors import resource_in_use, table_not_found, validation
@@ -29,7 +29,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
     if table.loading != "import":  # deleting the table cancels an import
         check_idle(table, "UPDATING")
     if not context.catalog.key_refusal(table):
-        check_table_can_go(table, context.catalog.topology, context.clock.wall())
+        check_table_deletable(table, context.catalog.topology, context.clock.wall())
     check_deletable(table)
     if table.deletion_protection:
         raise validation(
@@ -43,7 +43,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
         await _find_again(table, context)
     items, size, _ = await counts(table, context)
     now = context.clock.wall()
-    if others(table):  # the replicator tells the other regions, and then drops it
+    if other_replicas_of(table):  # the replicator tells the other regions, and then drops it
         dropped = await change_table(lambda: _find_again(table, context), lambda newest: _leaving(newest, now), context)
     else:
         dropped = await _drop(table, context)

@@ -8,7 +8,7 @@ from typing import Any
 
 import orjson
 
-from trizone.api.partiql.parse import Parsed, check_together, parse
+from trizone.api.partiql.parse import Parsed, check_total_tokens, parse
 from trizone.api.partiql.statements import Delete, Select, Statement, Update, is_read, source_of
 from trizone.cluster.cost import read_size
 from trizone.cluster.runtime.steps import Steps
@@ -59,7 +59,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     bodies = body["TransactStatements"]
-    check_together(member["Statement"] for member in bodies)
+    check_total_tokens(member["Statement"] for member in bodies)
     parsed = []
     for index, member in enumerate(bodies):
         parsed.append(_parsed(index, member["Statement"], context))

@@ -6,7 +6,7 @@ from typing import Any
 
 import orjson
 
-from trizone.api.shapes.errors import constraints_failed, failed
+from trizone.api.shapes.errors import constraint_message, constraints_failed
 from trizone.dynamo.errors import token_mismatch, validation
 from trizone.dynamo.strict import StrictRule
 from trizone.router.access.permissions import on_bulk_put
@@ -24,7 +24,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate the request and start its job."""
     output, rules = body["OutputS3Configuration"], context.strict_rules
     if "ClientToken" not in body and StrictRule.BULK_PUT_WITHOUT_TOKEN in rules:
-        raise constraints_failed([failed(None, "clientToken", "Member must not be null")])
+        raise constraints_failed([constraint_message(None, "clientToken", "Member must not be null")])
     check_output(output, "S3KeyPrefix")
     lacks_key = output.get("S3SseAlgorithm") == "KMS" and "S3SseKmsKeyId" not in output
     if lacks_key and StrictRule.BULK_PUT_WITHOUT_KMS_KEY in rules:

@@ -10,12 +10,12 @@ import orjson
 from trizone.api.tables import table_checks as checks
 from trizone.api.tables.encryption import changed_key
 from trizone.api.tables.index_updates import being_updated, check_updates, with_updated_indexes
-from trizone.api.tables.replicas import check_replica_updates, others, with_shared_changes
+from trizone.api.tables.replicas import check_replica_updates, other_replicas_of, with_shared_changes
 from trizone.api.tables.stream_definitions import changed_streams
 from trizone.api.tables.table_checks import INVALID
 from trizone.api.tables.table_description import describe
 from trizone.api.tables.update_rules import check_changes, with_class
-from trizone.api.tables.warm_throughput import show_warming, with_requested_units, with_warmth
+from trizone.api.tables.warm_throughput import show_warming, with_requested_units, with_warm_throughput_kept
 from trizone.dynamo.errors import validation
 from trizone.dynamo.scaling import find_target, without_orphaned_targets
 from trizone.dynamo.strict import StrictRule
@@ -84,7 +84,7 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
     before = table
     table = _with_billing(table, body, now)
     table = with_requested_units(table, table, body)
-    table = with_warmth(before, with_updated_indexes(table, body, now))
+    table = with_warm_throughput_kept(before, with_updated_indexes(table, body, now))
     table = without_orphaned_targets(table)
     changes: dict[str, Any] = {}
     if table.billing == "PAY_PER_REQUEST":
@@ -93,7 +93,11 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
         changes["read_overrides"] = table.read_overrides | {table.region: table.throughput.read}
     if "StreamSpecification" in body:
         replaces = bool(context.fixed_id and table.stream)  # only stacks, for which DynamoDB needs two requests
-        if others(table) and table.journal is None and (replaces or not body["StreamSpecification"]["StreamEnabled"]):
+        if (
+            other_replicas_of(table)
+            and table.journal is None
+            and (replaces or not body["StreamSpecification"]["StreamEnabled"])
+        ):
             raise validation(f"{INVALID}Disabling Stream is not allowed for a Global Table replica.")
         changes["streams"] = changed_streams(table, body["StreamSpecification"], now, may_replace=replaces)
     if "DeletionProtectionEnabled" in body:

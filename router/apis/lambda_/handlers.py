@@ -48,7 +48,9 @@ async def _create(body: Body, context: RequestContext) -> Body:
         if error.type == "ResourceNotFoundException":
             raise invalid_parameter(f"Stream not found: {mapping.stream_arn}") from None
         raise
-    return options.shown(mapping, _arns(context), status.last_result(mapping, MappingProgress(), context), "Creating")
+    return options.describe_mapping(
+        mapping, _arns(context), status.last_result(mapping, MappingProgress(), context), "Creating"
+    )
 
 
 async def _get(body: Body, context: RequestContext) -> Body:
@@ -116,7 +118,9 @@ async def _change_tags(body: Body, context: RequestContext) -> Body:
 
 async def _shown(page: list[EventSourceMapping], context: RequestContext, state: str = "") -> list[Body]:
     results, arns = await status.last_results(page, context), _arns(context)
-    return [options.shown(mapping, arns, result, state) for mapping, result in zip(page, results, strict=True)]
+    return [
+        options.describe_mapping(mapping, arns, result, state) for mapping, result in zip(page, results, strict=True)
+    ]
 
 
 def _named(body: Body, context: RequestContext) -> EventSourceMapping:

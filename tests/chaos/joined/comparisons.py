@@ -15,7 +15,7 @@ from tests.simulation.checkers.reads import invented_reads
 from tests.simulation.checkers.restores import BOUND_S, Write, WriteHistory
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
 from tests.simulation.workloads.items import name_of, value_of
-from trizone.scenario.checkers.bank import wrong_books
+from trizone.scenario.checkers.bank import bank_violations
 from trizone.scenario.checkers.history import ItemOperation
 from trizone.scenario.checkers.ledger import Ledger
 
@@ -65,7 +65,7 @@ def unequal_regions(evidence):
 def wrong_transfers(evidence):
     for region, bank in evidence.banks.items():
         items = evidence.tables[region, ACCOUNTS] + evidence.tables[region, RECEIPTS]
-        yield from (f"{region}: {each}" for each in (*bank.wrong, *wrong_books(items, bank)))
+        yield from (f"{region}: {each}" for each in (*bank.wrong, *bank_violations(items, bank)))
 
 
 def half_transactions(evidence):

@@ -20,7 +20,7 @@ from tests.support.samples.stacks import (
 )
 from trizone.__main__ import main, parser
 from trizone.cli.stacks.actions import source_of
-from trizone.cli.stacks.commands import template_words
+from trizone.cli.stacks.commands import template_argv
 from trizone.router.stacks.deployment import StackDeployment
 
 pytestmark = pytest.mark.extended
@@ -58,7 +58,7 @@ def test_a_table_is_adopted_only_with_the_option(stack, cluster, tmp_path, capsy
 
 def test_up_passes_the_option_on(tmp_path):
     arguments = parser().parse_args(["up", "--stack", str(tmp_path), "--adopt-tables"])
-    assert (template_words(arguments)[1:], source_of(arguments).adopt_tables) == (["--adopt-tables"], True)
+    assert (template_argv(arguments)[1:], source_of(arguments).adopt_tables) == (["--adopt-tables"], True)
 
 
 @pytest.mark.parametrize("kind", [table, global_table])

@@ -13,7 +13,7 @@ from tests.support.launching import Up, finished, running, trizone_command
 from tests.support.samples import stacks as samples
 from trizone import Cluster
 from trizone.__main__ import main, parser
-from trizone.cli.stacks.commands import template_words
+from trizone.cli.stacks.commands import template_argv
 from trizone.cli.up import _add_environment
 from trizone.cluster.features import Feature
 from trizone.errors import RefusedError
@@ -309,7 +309,7 @@ def test_the_first_start_after_an_upgrade_waits_for_the_feature_level(template, 
 def test_the_container_takes_its_stack_from_a_variable(monkeypatch):
     monkeypatch.setenv("TRIZONE_STACK", "/app/template.yaml")
     _add_environment(given := parser().parse_args(["container", "--name", "shop"]))
-    assert (template_words(given), given.set) == (["/app/template.yaml", "--name=shop"], [])
+    assert (template_argv(given), given.set) == (["/app/template.yaml", "--name=shop"], [])
 
 
 def test_released_abbreviations_stay():

@@ -35,7 +35,7 @@ from tests.simulation.scenarios.scenario import (
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS, BankWorkload, account, table_definition
 from tests.simulation.workloads.duty import Duty, DutyWorkload
 from tests.simulation.workloads.transactions import RandomTransactions, TransactionHistory, keys_of
-from trizone.scenario.checkers.bank import Bank, wrong_books
+from trizone.scenario.checkers.bank import Bank, bank_violations
 
 FREE_SECONDS = 5.0
 """Within so long after every partition serves again no item is marked any more."""
@@ -156,7 +156,7 @@ class BankScenario(Scenario):
         self._ended = asyncio.get_running_loop().time()
 
     def check(self) -> None:
-        self.violations += wrong_books(all_items(self.cluster), self._bank)
+        self.violations += bank_violations(all_items(self.cluster), self._bank)
         for group in self._history.by_group():
             self.violations += violations(group)
         self.violations += [*self._bank.wrong, *self._duty.wrong, *self._history.unexpected]

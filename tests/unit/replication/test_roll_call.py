@@ -1,6 +1,6 @@
 """Tests the two defences against a voter that has lost flushed data, such as after its disk was restored.
 
-In the *roll call*, messages carry their sender's count of flushes. A peer (the witness) remembers the count, so a lower
+In the *roll call*, messages carry their sender's count of flushes. A peer (the attester) remembers the count, so a lower
 one proves a loss. To cover losses that no peer can prove, a restarted replica marks its votes as *doubtful* for a
 while. Such votes count only in a unanimous election.
 """
@@ -17,7 +17,7 @@ from trizone.replication.replica import Replica
 from trizone.replication.roll_call import RUN_BITS, RollCall
 from trizone.replication.timing import Timing
 
-OWN, WITNESS = 1, 2
+OWN, ATTESTER = 1, 2
 
 
 def started(incarnation, flushes, random_bits=0):
@@ -25,10 +25,10 @@ def started(incarnation, flushes, random_bits=0):
     return RollCall(incarnation << RUN_BITS | random_bits, flushes, {}, lambda _: None)
 
 
-def exchange(own, witness):
-    """Send a message to the witness and one back. Return whether the witness accepted the first."""
-    is_accepted = witness.hear(OWN, own.stamp(WITNESS))
-    own.hear(WITNESS, witness.stamp(OWN))
+def exchange(own, attester):
+    """Send a message to the attester and one back. Return whether the attester accepted the first."""
+    is_accepted = attester.hear(OWN, own.flush_counts(ATTESTER))
+    own.hear(ATTESTER, attester.flush_counts(OWN))
     return is_accepted
 
 
@@ -37,40 +37,40 @@ def exchange(own, witness):
     [(6, 10, 10, False), (6, 12, 12, False), (6, 9, 9, True), (6, 9, 99, True), (5, 9, 99, True), (4, 10, 10, True)],
 )
 def test_a_restart_with_fewer_flushes_or_an_older_incarnation_proves_a_loss(incarnation, at_start, now, is_lost):
-    witness = started(1, 0)
+    attester = started(1, 0)
     own = started(incarnation, at_start, random_bits=1)
-    exchange(started(5, 10), witness)
+    exchange(started(5, 10), attester)
     own.flushes = now
-    assert exchange(own, witness) is not is_lost
-    assert own.admits([WITNESS]) is not is_lost
+    assert exchange(own, attester) is not is_lost
+    assert own.admits([ATTESTER]) is not is_lost
 
 
 def test_a_running_process_detects_that_its_flush_count_went_back():
-    witness = started(1, 0)
+    attester = started(1, 0)
     own = started(1, 0)
     own.flushes = 7
-    exchange(own, witness)
+    exchange(own, attester)
     own.flushes = 6
-    exchange(own, witness)
+    exchange(own, attester)
     assert own.has_forgotten
 
 
 def test_a_late_acknowledgement_of_a_forgotten_flush_does_not_count():
-    witness = started(1, 0)
+    attester = started(1, 0)
     before = started(1, 3)
     before.flushes = 8
-    exchange(started(2, 5), witness)
-    assert not witness.hear(OWN, before.stamp())
+    exchange(started(2, 5), attester)
+    assert not attester.hear(OWN, before.flush_counts())
 
 
 def test_only_an_answer_to_this_run_from_every_voter_ends_the_wait():
-    witness = started(1, 0)
+    attester = started(1, 0)
     own = started(2, 0)
     own.is_waiting = True
-    own.hear(WITNESS, witness.stamp(OWN))
-    assert not own.admits([WITNESS])
-    exchange(own, witness)
-    assert (own.admits([WITNESS]), own.admits([WITNESS, 3])) == (True, False)
+    own.hear(ATTESTER, attester.flush_counts(OWN))
+    assert not own.admits([ATTESTER])
+    exchange(own, attester)
+    assert (own.admits([ATTESTER]), own.admits([ATTESTER, 3])) == (True, False)
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -83,10 +83,10 @@ def test_restarts_and_late_messages_never_prove_a_loss(seed):
         calls[own].flushes += random.randrange(2)
         if random.random() < 0.1:
             calls[own] = RollCall(step << RUN_BITS, calls[own].flushes, calls[own].heard, pytest.fail)
-        sent.append((own, calls[own].stamp(1 - own)))
+        sent.append((own, calls[own].flush_counts(1 - own)))
         sender, stamp = random.choice(sent[-20:])
         calls[1 - sender].hear(sender, stamp)
-    assert calls[0].hear(1, calls[1].stamp(0))
+    assert calls[0].hear(1, calls[1].flush_counts(0))
 
 
 def restarted(doubt_seconds=4.0):

@@ -4,7 +4,7 @@ import pytest
 
 from trizone.cluster.faults.model import Fault
 from trizone.scenario.definition import read_scenario
-from trizone.scenario.targets import in_one_zone, with_names_of
+from trizone.scenario.targets import in_one_zone, with_cluster_names
 from trizone.toolkit.client.status_model import Status
 from trizone.toolkit.local.data_directory import ProcessRecord
 
@@ -26,7 +26,9 @@ def status_with(*routers):
     ],
 )
 def test_the_shipped_router_becomes_exactly_one(routers, chosen):
-    clocks, sick = (with_names_of(read_scenario(name), status_with(*routers)) for name in ("wrong-clocks", "sick-node"))
+    clocks, sick = (
+        with_cluster_names(read_scenario(name), status_with(*routers)) for name in ("wrong-clocks", "sick-node")
+    )
     assert [each.fault.process for each in clocks.timeline] == ["x1", chosen, None]
     assert (sick.timeline[-1].fault.process, sick.timeline[-1].fault.peer) == (chosen, "y1")
 

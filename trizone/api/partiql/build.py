@@ -15,7 +15,7 @@ from lark.visitors import Transformer_NonRecursive
 
 from trizone.api.partiql import statements
 from trizone.api.partiql.conditions import Conditions, checked, unsupported_operator
-from trizone.api.partiql.faults import at
+from trizone.api.partiql.faults import token_position
 from trizone.api.partiql.slots import Slots
 from trizone.api.partiql.terms import (
     Attribute,
@@ -80,7 +80,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         projected, source, alias, where, order, limit = parts
         _check_alias(alias)
         if limit is not None:
-            raise validation(f"Unsupported clause: LIMIT at {at(limit.token)}")
+            raise validation(f"Unsupported clause: LIMIT at {token_position(limit.token)}")
         projection, names, fault = projected or (None, (), "")
         return statements.Select(_source(source), projection, names, where, order or (), fault)
 
@@ -88,7 +88,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         source, item, returning = parts
         if len(source) > 1:
             raise validation(
-                f"FROM clause may only contain a single table name in data manipulation statements at {at(source[0])}"
+                f"FROM clause may only contain a single table name in data manipulation statements at {token_position(source[0])}"
             )
         if returning is not None:
             raise validation("RETURNING is not supported in INSERT")
@@ -129,7 +129,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         columns: dict[str, tree.Path] = {}
         for term in parts:
             if not isinstance(term, Attribute):
-                return None, (), f"Unexpected path component at {at(term.token)}"
+                return None, (), f"Unexpected path component at {token_position(term.token)}"
             if (name := _column(term.path)) in columns:
                 return None, (), f"Duplicate identifiers in select clause: {name}"
             columns[name] = checked(term.path)
@@ -154,11 +154,11 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
     def order_key(self, parts: _Children) -> statements.OrderKey:
         term, direction = parts
         if not isinstance(term, Attribute | Scalar):
-            raise validation(f"Unexpected path component at {at(term.token)}")
+            raise validation(f"Unexpected path component at {token_position(term.token)}")
         if isinstance(term, Scalar) or len(term.path.steps) > 1:
             kind = term.content if isinstance(term, Scalar) else "PATH"
             raise validation(
-                f"Argument to ORDER BY must be of type VariableReference. Type: {kind} at {at(term.token)}"
+                f"Argument to ORDER BY must be of type VariableReference. Type: {kind} at {token_position(term.token)}"
             )
         return statements.OrderKey(str(term.path.steps[0]), direction is not None and direction.lower() == "desc")
 
@@ -273,7 +273,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         return Placeholder(self.parameters - 1, parts[0])
 
     def ion(self, parts: _Children) -> Term:
-        raise validation(f"Ion Literals are not supported at {at(parts[0])}")
+        raise validation(f"Ion Literals are not supported at {token_position(parts[0])}")
 
     def sequence(self, parts: _Children) -> Term:
         return _collection("list", parts)
@@ -305,17 +305,19 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
     def index(self, parts: _Children) -> int:
         sign, digits = parts
         if not digits.isdigit():
-            raise validation(f"Unexpected path component at {at(digits)}")
+            raise validation(f"Unexpected path component at {token_position(digits)}")
         text = f"-{digits}" if sign == "-" else digits
         if len(digits) > len(str(_INDEX_MAX)) or not 0 <= int(text) <= _INDEX_MAX:
-            raise validation(f"List index is not within the allowable range; index: [{text}] at {at(digits)}")
+            raise validation(
+                f"List index is not within the allowable range; index: [{text}] at {token_position(digits)}"
+            )
         return int(text)
 
     def key(self, parts: _Children) -> str:
         return _unquoted(parts[0])
 
     def no_step(self, parts: _Children) -> str:
-        raise validation(f"Unexpected path component at {at(parts[0])}")
+        raise validation(f"Unexpected path component at {token_position(parts[0])}")
 
     def name(self, parts: _Children) -> Token:
         return cast(Token, parts[0])

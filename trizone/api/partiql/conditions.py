@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import cast
 
-from trizone.api.partiql.faults import at, malformed
+from trizone.api.partiql.faults import malformed, token_position
 from trizone.api.partiql.slots import Slots
 from trizone.api.partiql.terms import Attribute, Collection, FunctionCall, MissingLiteral, Scalar, Sum, Term, Test
 from trizone.dynamo.errors import validation
@@ -132,7 +132,7 @@ class Conditions:
         if type_name in _UNSUPPORTED_TYPES:
             raise validation(
                 f"Unsupported data type for IS operator: {_UNSUPPORTED_TYPES[type_name]}. Supported data types are "
-                f"[MISSING, NULL, BOOLEAN, BLOB, STRING, NUMERIC, STRUCT, TUPLE, LIST] at {at(operand.token)}"
+                f"[MISSING, NULL, BOOLEAN, BLOB, STRING, NUMERIC, STRUCT, TUPLE, LIST] at {token_position(operand.token)}"
             )
         if type_name not in _TYPES:
             raise malformed("Expected type name")
@@ -230,7 +230,7 @@ def checked(path: tree.Path) -> tree.Path:
 def check_call(call: FunctionCall, operand_counts: Mapping[str, int]) -> None:
     """Raise ValidationException unless the function is one of `operand_counts` and has that many operands."""
     if call.name not in operand_counts:
-        raise validation(f"Unrecognized function: {call.name} at {at(call.token)}")
+        raise validation(f"Unrecognized function: {call.name} at {token_position(call.token)}")
     if len(call.arguments) != operand_counts[call.name]:
         raise wrong_count(call.name, len(call.arguments))
 

@@ -73,7 +73,7 @@ def malformed(detail: str = "") -> ApiError:
     return validation(_NOT_WELL_FORMED + detail)
 
 
-def at(token: Token) -> str:
+def token_position(token: Token) -> str:
     """Return a token's position in DynamoDB's format: `line:column:length`, counted from 1."""
     return f"{token.line}:{token.column}:{len(token)}"
 

@@ -75,7 +75,7 @@ def parse(text: str, rules: AbstractSet[StrictRule] = frozenset()) -> Parsed:
     return parsed
 
 
-def check_together(texts: Iterable[str]) -> None:
+def check_total_tokens(texts: Iterable[str]) -> None:
     """Check that a request's statements together stay within the token limit. Raises ValidationException."""
     room = WORDS_TOGETHER_MAX
     for text in set(texts):

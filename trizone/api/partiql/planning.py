@@ -55,7 +55,7 @@ def item_key(
         if (operand := _take_equated(rest, name)) is None:
             return None
         key[name] = values[operand.slot]
-    return key, joined(rest)
+    return key, conjunction_of(rest)
 
 
 # --- the rows of a SELECT ---
@@ -78,8 +78,10 @@ def _read_by_key(where: tree.Condition, values: Sequence[AttributeValue], keys: 
     """
     branch = _branch(where, keys)
     if branch is not None:
-        ranges = [joined([*_equalities(keys, each), *branch.range]) for each in _distinct(branch.hashes, values)]
-        return ReadPlan(_conditions(ranges), joined(branch.rest), keyed_filter=True)
+        ranges = [
+            conjunction_of([*_equalities(keys, each), *branch.range]) for each in _distinct(branch.hashes, values)
+        ]
+        return ReadPlan(_conditions(ranges), conjunction_of(branch.rest), keyed_filter=True)
     for node in parts_of(where, tree.And):
         branches = [_branch(part, keys) for part in parts_of(node, tree.Or)] if isinstance(node, tree.Or) else []
         found = [branch for branch in branches if branch is not None]
@@ -139,7 +141,7 @@ def _union(branches: Sequence[Branch], values: Sequence[AttributeValue], keys: K
     for hashes, several in by_hash.values():
         _check_overlap(several, keys)
         narrow = several[0].range if len(several) == 1 else ()
-        ranges.append(joined([*_equalities(keys, hashes), *narrow]))
+        ranges.append(conjunction_of([*_equalities(keys, hashes), *narrow]))
     return _conditions(ranges)
 
 
@@ -207,7 +209,7 @@ def parts_of(condition: tree.Condition | None, kind: type[tree.And | tree.Or]) -
             yield node
 
 
-def joined(conditions: Sequence[tree.Condition]) -> tree.Condition | None:
+def conjunction_of(conditions: Sequence[tree.Condition]) -> tree.Condition | None:
     """Join the conditions with AND. Return None if there are none."""
     whole: tree.Condition | None = None
     for condition in conditions:

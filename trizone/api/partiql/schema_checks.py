@@ -10,7 +10,7 @@ from collections.abc import Set as AbstractSet
 from itertools import product
 
 from trizone.api.partiql.key_reads import key_reads
-from trizone.api.partiql.planning import equated, item_key, joined, parts_of
+from trizone.api.partiql.planning import conjunction_of, equated, item_key, parts_of
 from trizone.api.partiql.statements import Select
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree
@@ -82,5 +82,5 @@ def selected_key(select: Select, values: Sequence[AttributeValue], keys: KeySche
     if len(reads) != 1 or reads[0].has_filter:
         return None
     key_conditions = [each for each in (reads[0].partition, reads[0].sort) if each]
-    found = item_key(joined(key_conditions), values, keys)
+    found = item_key(conjunction_of(key_conditions), values, keys)
     return None if found is None else found[0]

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 from trizone.api.partiql import values
-from trizone.api.partiql.faults import at, malformed
+from trizone.api.partiql.faults import malformed, token_position
 from trizone.api.partiql.terms import (
     Attribute,
     Collection,
@@ -71,7 +71,7 @@ class Slots:
             case Placeholder(index, token):
                 if in_bag or place != _ROOT:
                     text = values.BAG_TYPES if in_bag else f"Unsupported data type: Parameter under key {place}"
-                    self.refusals.setdefault(StrictRule.PARAMETER_IN_LITERAL, f"{text} at {at(token)}")
+                    self.refusals.setdefault(StrictRule.PARAMETER_IN_LITERAL, f"{text} at {token_position(token)}")
                 return values.Parameter(index)
             case Tuple():
                 return values.map_of(self._pairs(term, place))
@@ -79,7 +79,7 @@ class Slots:
                 return values.list_of([self._template(each, f"{place}[{i}]") for i, each in enumerate(members)])
             case Collection(_, members, _):
                 return values.set_of([self._template(each, place, in_bag=True) for each in members])
-        raise validation(f"Unsupported data type: {_name(term)} under key {place} at {at(term.token)}")
+        raise validation(f"Unsupported data type: {_name(term)} under key {place} at {token_position(term.token)}")
 
     def _pairs(self, term: Tuple, place: str, below: str = "") -> list[tuple[str, values.Template]]:
         """Return the name and template of each member of a map. `below`, if given, is the path of every member."""

@@ -7,7 +7,7 @@ refers to it by a numbered *slot*. Checks of values are added to `Slots.checks`,
 from __future__ import annotations
 
 from trizone.api.partiql.conditions import check_call, checked, wrong_count
-from trizone.api.partiql.faults import at, malformed
+from trizone.api.partiql.faults import malformed, token_position
 from trizone.api.partiql.slots import Slots
 from trizone.api.partiql.terms import (
     Attribute,
@@ -43,12 +43,14 @@ class Updates:
         """Compile `SET path = set_add(path, value)` to an ADD action, or `set_delete` to a DELETE action."""
         name = call.name.upper()
         if len(call.arguments) != 2:
-            raise validation(f"{name} must have exactly two arguments at {at(call.token)}")
+            raise validation(f"{name} must have exactly two arguments at {token_position(call.token)}")
         first, second = call.arguments
         if not isinstance(first, Attribute) or first.path != path:
-            raise validation(f"The first argument to {name} must equal the assignment value at {at(call.token)}")
+            raise validation(
+                f"The first argument to {name} must equal the assignment value at {token_position(call.token)}"
+            )
         bag = isinstance(second, Collection) and second.kind == "bag"
-        not_a_set = f"The second argument to {name} must be a value with type SET at {at(first.token)}"
+        not_a_set = f"The second argument to {name} must be a value with type SET at {token_position(first.token)}"
         if not bag and not isinstance(second, Placeholder):
             raise validation(not_a_set)
         value = self._slots.value(second)

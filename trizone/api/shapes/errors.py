@@ -33,7 +33,7 @@ def constraints_failed(errors: list[str]) -> ApiError:
     return validation(f"{len(shown)} validation error{plural} detected: {'; '.join(shown)}")
 
 
-def failed(value: str | None, path: str, constraint: str) -> str:
+def constraint_message(value: str | None, path: str, constraint: str) -> str:
     """Return the message for one failed constraint; `value` is None for a missing member."""
     if value is not None and len(value) > VALUE_TEXT_MAX:
         value = value[: VALUE_TEXT_MAX - 1] + value[-1]  # keep a list's closing bracket
@@ -100,13 +100,15 @@ def check_table_name(operation: str, name: str | None) -> None:
     if name is None:
         if on_tables:
             raise validation("The parameter 'TableName' is required but was not present in the request")
-        raise constraints_failed([failed(None, "tableName", "Member must not be null")])
+        raise constraints_failed([constraint_message(None, "tableName", "Member must not be null")])
     shortest = rules.TABLE_NAME_LENGTH_MIN if on_tables else 1
     if shortest <= len(name) <= rules.NAME_LENGTH_MAX and _NAME.fullmatch(name):
         return
     if name.startswith("arn:") and len(name) <= rules.ARN_LENGTH_MAX:
         return
-    errors = [failed(name, "tableName", constraint) for constraint in plain_name_constraints(name, shortest)]
+    errors = [
+        constraint_message(name, "tableName", constraint) for constraint in plain_name_constraints(name, shortest)
+    ]
     # Operations on existing tables list the errors in reverse.
     raise constraints_failed(errors[::-1] if on_tables and operation != "CreateTable" else errors)
 

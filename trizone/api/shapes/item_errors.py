@@ -13,7 +13,7 @@ import re
 from typing import Any
 
 from trizone.api.shapes import rules
-from trizone.api.shapes.errors import constraints_failed, failed, plain_name_constraints
+from trizone.api.shapes.errors import constraint_message, constraints_failed, plain_name_constraints
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.values import canonical_item
@@ -41,7 +41,7 @@ def item_request_error(operation: str, body: dict[str, Any], errors: list[str]) 
     if (unparsable := _serialization_error(body)) is not None:
         return unparsable
     name = body.get("TableName")
-    name_errors = [failed(name, "tableName", constraint) for constraint in name_constraints(name)]
+    name_errors = [constraint_message(name, "tableName", constraint) for constraint in name_constraints(name)]
     if operation == "UpdateItem" and "Key" not in body and name is not None:
         # The older layer answers, and lists everything. Only ReturnConsumedCapacity precedes the name.
         at = sum(_member(error) == "returnConsumedCapacity" for error in errors)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from trizone.api.shapes.errors import constraints_failed, failed, path_of
+from trizone.api.shapes.errors import constraint_message, constraints_failed, path_of
 from trizone.api.shapes.item_errors import TABLE_NAME_OR_ARN, name_constraints, without_value
 from trizone.dynamo.errors import ApiError
 
@@ -38,7 +38,7 @@ def check_transaction(operation: str, body: dict[str, Any], errors: list[str]) -
     if operation == "TransactWriteItems":
         actions = body.get("TransactItems", ())
         if any(action is not None and action.keys().isdisjoint(ACTION_KINDS[operation]) for action in actions):
-            own.append(failed("", "transactItems", _NO_ACTION))
+            own.append(constraint_message("", "transactItems", _NO_ACTION))
     if own or errors:
         raise constraints_failed(list(dict.fromkeys(own + errors)))
 
@@ -66,4 +66,4 @@ def wrong_region(number: int, kind: str, arn: str) -> ApiError:
 
 
 def _name_error(number: int, kind: str, name: str, constraint: str) -> str:
-    return failed(name, path_of(f"transactItems.{number}.member", kind) + ".tableName", constraint)
+    return constraint_message(name, path_of(f"transactItems.{number}.member", kind) + ".tableName", constraint)

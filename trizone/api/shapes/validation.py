@@ -23,8 +23,8 @@ from trizone.api.shapes.batch_errors import BATCH_OPERATIONS, check_batch
 from trizone.api.shapes.errors import (
     ERRORS_MAX,
     check_table_name,
+    constraint_message,
     constraints_failed,
-    failed,
     path_of,
     wrong_collection,
     wrong_member,
@@ -272,7 +272,7 @@ def _collection(name: str, entry: dict[str, Any], member: Shape, java: str, rend
             if len(errors) >= ERRORS_MAX:
                 return
             if element is None:
-                errors.append(failed(None, f"{path}.{key}.member", "Member must not be null"))
+                errors.append(constraint_message(None, f"{path}.{key}.member", "Member must not be null"))
             else:
                 member.gather(element, f"{path}.{key}.member", errors)
 
@@ -342,7 +342,7 @@ def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) ->
             if content is not None:
                 shape.gather(content, path_of(path, member), errors)
             elif member in required:
-                errors.append(failed(None, path_of(path, member), "Member must not be null"))
+                errors.append(constraint_message(None, path_of(path, member), "Member must not be null"))
 
     def render(value: Any) -> str:
         present = ((member, shape) for member, shape in shapes.items() if value.get(member) is not None)
@@ -417,7 +417,9 @@ def _gatherer(tests: list[Test], render: Callable[[Any], str]) -> Gather:
         return _nothing
 
     def gather(value: Any, path: str, errors: list[str]) -> None:
-        errors.extend(failed(render(value), path, constraint) for test, constraint in tests if not test(value))
+        errors.extend(
+            constraint_message(render(value), path, constraint) for test, constraint in tests if not test(value)
+        )
 
     return gather
 

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from trizone.api.stacks.model import TABLE_TYPES, StackResource
 from trizone.api.stacks.provider import Site
 from trizone.api.stacks.table_provider import own_table
-from trizone.api.tables.replicas import is_replica, others
+from trizone.api.tables.replicas import is_replica, other_replicas_of
 from trizone.formats.templates.kinds import REPLICA
 
 _STATES: Final = {True: "has items", False: "is empty now", None: "may have items"}
@@ -66,7 +66,7 @@ def losses_by_deletion(resource: StackResource, site: Site) -> list[TableLoss]:
     if resource.type not in TABLE_TYPES or (table := own_table(resource, site)) is None:
         return []
     regions = tuple(each for each in _regions(resource) if is_replica(table, each))
-    is_shared = bool(others(table))
+    is_shared = bool(other_replicas_of(table))
     return [TableLoss(resource.logical_id, table.name, table.table_id, regions, is_whole=True, is_shared=is_shared)]
 
 

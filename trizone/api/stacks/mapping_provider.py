@@ -118,7 +118,10 @@ def live_options(resource: StackResource, site: Site) -> Definition:
     """Return the options that the mapping has now, whoever has set them. A missing mapping has none."""
     if (live := MAPPINGS.get(site.topology.records, resource.fixed_id)) is None:
         return {}
-    shown = options.shown(live, _arns(site), "") | {"Enabled": live.enabled, "FunctionName": live.function_arn}
+    shown = options.describe_mapping(live, _arns(site), "") | {
+        "Enabled": live.enabled,
+        "FunctionName": live.function_arn,
+    }
     return {name: shown.get(name, {}) for name in _DEFAULTS}
 
 

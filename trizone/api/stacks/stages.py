@@ -50,14 +50,14 @@ TABLE_STEPS: Final[dict[Stage, tuple[Callable[[TableState], Requests], ...]]] = 
         requests.new_replicas,
     ),
     Stage.REPLICA_SETTINGS: (requests.settled_replicas, requests.auto_scaling),
-    Stage.WARM_THROUGHPUT: (requests.warmth,),
+    Stage.WARM_THROUGHPUT: (requests.warm_throughput,),
     Stage.TABLE_CLASS: (requests.table_class,),
     Stage.STREAMS: (requests.stream, requests.new_stream_attachments, requests.new_replicas),
     Stage.MAPPINGS: (),
     Stage.KINESIS: (requests.kinesis,),
     Stage.OLD_REPLICAS: (
         requests.old_replicas,
-        requests.dissolving,
+        requests.old_strong_replicas,
         requests.settled_replicas,
         requests.stream,  # it could not change while the removed replicas needed it
         requests.new_stream_attachments,
@@ -79,7 +79,7 @@ def irreversible_changes(state: TableState, stage: Stage) -> Iterator[str]:
         (region, before[region], each) for region, each in wanted.get("Replicas", {}).items() if region in before
     ]
     match stage:
-        case Stage.WARM_THROUGHPUT if any(requests.warmth(state)):
+        case Stage.WARM_THROUGHPUT if any(requests.warm_throughput(state)):
             yield "Warm throughput rises, and never falls again."
         case Stage.TABLE_CLASS:
             places = [

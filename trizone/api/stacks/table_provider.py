@@ -135,8 +135,10 @@ class TableProvider(Provider):
     def deletion(self, resource: StackResource) -> Iterable[Step]:
         """Return the steps that remove auto scaling and replicas, as an update would, and then the table."""
         earlier = [*resource.earlier, resource.definition]
-        alone = replace(resource, definition=bare(resource.definition), earlier=earlier, is_created=True)
-        parts = (requests.auto_scaling, requests.old_replicas, requests.dissolving, requests.settled_replicas)
+        alone = replace(
+            resource, definition=without_replicas_and_scaling(resource.definition), earlier=earlier, is_created=True
+        )
+        parts = (requests.auto_scaling, requests.old_replicas, requests.old_strong_replicas, requests.settled_replicas)
         preparation = [partial(_on_live, each, alone, may_be_gone=True) for each in parts]
         return (*preparation, *super().deletion(resource))
 
@@ -214,7 +216,7 @@ def _index_properties(definition: Definition) -> dict[str, str]:
     return {name: kind for kind in (definitions.INDEXES, definitions.VECTORS) for name in definition.get(kind, ())}
 
 
-def bare(definition: Definition) -> Definition:
+def without_replicas_and_scaling(definition: Definition) -> Definition:
     """Return the definition without other regions and auto scaling, as a table is just before its deletion."""
     gone = ("Replicas", "Scaling", definitions.MODE, definitions.WITNESSES)
     return {name: value for name, value in definition.items() if name not in gone}

@@ -187,7 +187,7 @@ def ceilings(state: TableState) -> Requests:
             yield state.request(**_add({}, name, {_CEILINGS: wanted}))
 
 
-def warmth(state: TableState) -> Requests:
+def warm_throughput(state: TableState) -> Requests:
     """Increase the warm throughput where the definition asks for more. It never falls."""
     for name, owner in state.owners():
         units = warm_units(state.live, owner) if isinstance(owner, Index) else warm_units(owner)
@@ -439,7 +439,7 @@ def old_replicas(state: TableState) -> Requests:
         yield from (state.request(ReplicaUpdates=[update]) for update in _removals(state))
 
 
-def dissolving(state: TableState) -> Requests:
+def old_strong_replicas(state: TableState) -> Requests:
     """Delete the dropped replicas and the witness of a strongly consistent table, in one request.
 
     No rollback can undo it, once the table has items.

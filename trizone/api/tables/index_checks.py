@@ -16,7 +16,7 @@ from trizone.api.tables.table_checks import (
     check_key_order,
     check_on_demand_ceilings,
 )
-from trizone.api.tables.warm_throughput import check_first
+from trizone.api.tables.warm_throughput import check_initial_warm_throughput
 from trizone.dynamo.definition.members import index_of
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Index, Table
@@ -158,4 +158,4 @@ def check_units(table: Table, index: Index, wanted: Mapping[str, Any]) -> None:
     ceilings = wanted.get("OnDemandThroughput") or {}
     check_on_demand_ceilings(ceilings, provisioned=provisioned, lowest=1, index=index.name)
     with_default_warm_units = msgspec.structs.replace(index, warm_read=0, warm_write=0)
-    check_first(wanted.get("WarmThroughput") or {}, table, with_default_warm_units)
+    check_initial_warm_throughput(wanted.get("WarmThroughput") or {}, table, with_default_warm_units)

@@ -252,7 +252,7 @@ def _without_index(table: Table, kind: _Kind, name: str) -> Table:
     return _with_indexes(table, kept, table.attribute_types)
 
 
-def check_table_can_go(table: Table, topology: Topology, now: float) -> None:
+def check_table_deletable(table: Table, topology: Topology, now: float) -> None:
     """Refuse to delete a table while a vector index is being added to it, unless that index's allocation is stuck."""
     if table.status == "CREATING":
         return

@@ -189,7 +189,7 @@ def check_no_source(table: Table, removed: str, now: float) -> None:
 
 def replica_not_found(table: Table, region: str) -> ApiError:
     """Return the error for a region without a replica. DynamoDB's message differs if the table has none at all."""
-    if not others(table):
+    if not other_replicas_of(table):
         return validation(
             "Replica specified in the Replica Update or Replica Delete action of the request was not found."
         )
@@ -205,7 +205,7 @@ def is_replica(table: Table, region: str) -> bool:
     return entry is not None and entry.state in PRESENT
 
 
-def others(table: Table) -> list[RegionReplica]:
+def other_replicas_of(table: Table) -> list[RegionReplica]:
     """Return the replicas in other regions, including those being removed; none if this region has left."""
     own = replica_of(table, table.region) if table.region else None
     if own is None or own.state not in _SHOWN:
@@ -235,7 +235,7 @@ def describe_replicas(table: Table) -> dict[str, Any]:
         | _indexes(table)
         | _override(table, replica.region)
         | _kms_key(table, replica.region)
-        for replica in others(table)
+        for replica in other_replicas_of(table)
     ]
     reason = table.ended_journal.failure if table.ended_journal else ""
     or_too_old = ", or that region must be upgraded for vector indexes" if table.vector_indexes else ""

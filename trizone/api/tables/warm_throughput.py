@@ -28,7 +28,7 @@ _CAPACITY: Final = {"ReadUnitsPerSecond": "ReadCapacityUnits", "WriteUnitsPerSec
 _Warm = TypeVar("_Warm", Table, Index)
 
 
-def check_first(wanted: Mapping[str, int], table: Table, index: Index | None = None) -> None:
+def check_initial_warm_throughput(wanted: Mapping[str, int], table: Table, index: Index | None = None) -> None:
     """Check that the warm throughput of a new table or index is within bounds, and not below its default."""
     check_throughput_bounds(wanted, _CAPACITY)
     if too_low := _too_low(wanted, table, index):
@@ -78,7 +78,7 @@ def show_warming(description: dict[str, Any], table: Table, topology: Topology) 
             shown["WarmThroughput"]["Status"] = "UPDATING"
 
 
-def with_warmth(before: Table, after: Table) -> Table:
+def with_warm_throughput_kept(before: Table, after: Table) -> Table:
     """Return the changed table, with its own and its indexes' warm throughput at least as high as before."""
     known = {index.name: warm_units(before, index) for index in before.global_indexes}
     indexes = tuple(

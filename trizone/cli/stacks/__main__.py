@@ -13,7 +13,7 @@ import time
 from typing import Final
 
 from trizone.cli.stacks.actions import deploy_at_start, warn
-from trizone.cli.stacks.commands import template_parser, template_words
+from trizone.cli.stacks.commands import template_argv, template_parser
 from trizone.dynamo.reasons import Reason
 from trizone.errors import ClientError, RefusedError
 from trizone.toolkit.client.router_client import RouterClient
@@ -57,7 +57,7 @@ if __name__ == "__main__":
         values = ", with your parameters," if given.parameter else ""  # which may be secret
         given.parameter = []
         # The suggested command asks for confirmation, because its plan may differ without the parameters.
-        command = shlex.join(["trizone", "stack", "deploy", *template_words(given), f"--data={given.data}"])
+        command = shlex.join(["trizone", "stack", "deploy", *template_argv(given), f"--data={given.data}"])
         sys.exit(
             printable(f"{error} Nothing was changed. To go ahead, start without the stack and run{values} {command}")
         )

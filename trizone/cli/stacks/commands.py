@@ -67,7 +67,7 @@ def add_template_options(command: argparse.ArgumentParser, *, adopts: bool = Fal
         add("--adopt-tables", action="store_true", help="take existing tables of the template's names into the stack")
 
 
-def template_words(arguments: argparse.Namespace) -> list[str]:
+def template_argv(arguments: argparse.Namespace) -> list[str]:
     """Return the template, if any, and its options as words for another command line. Raises CommandError."""
     options = [
         ("--name", arguments.name),
@@ -87,7 +87,7 @@ def template_words(arguments: argparse.Namespace) -> list[str]:
 
 
 def template_parser(parser: argparse.ArgumentParser) -> argparse.ArgumentParser:
-    """Add the arguments that `template_words` writes, and return the parser."""
+    """Add the arguments that `template_argv` writes, and return the parser."""
     parser.add_argument("stack", type=Path)
     parser.add_argument("--seed", action="store_true")
     add_template_options(parser, adopts=True)

@@ -23,7 +23,7 @@ from trizone.console.model.cells import (
 )
 from trizone.console.model.table_view import key_label
 from trizone.toolkit.client.clock_status import describe_clocks
-from trizone.toolkit.client.sickness_status import describe_sickness
+from trizone.toolkit.client.sickness_status import describe_impairments
 from trizone.toolkit.client.status_model import PartitionStatus, Status, health_of
 
 REFRESH_S: Final = 0.5
@@ -111,7 +111,7 @@ class ClusterPicture:
     @property
     def findings(self) -> list[str]:
         """A paragraph for each impaired node, broken link and wrong clock, with its remedy."""
-        sickness = describe_sickness(self.status.impaired, self.status.slow_nodes, self.status.broken_links)
+        sickness = describe_impairments(self.status.impaired, self.status.slow_nodes, self.status.broken_links)
         return [*map(" ".join, sickness), *describe_clocks(self.status.clocks)]
 
     @property

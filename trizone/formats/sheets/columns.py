@@ -86,7 +86,7 @@ def columns_for(name: str, columns: Collection[str], named: Collection[str] = ()
     return sorted(each for each in columns if each.casefold() == name.casefold() and each not in named)
 
 
-def no_header(keys: Iterable[str], first: str) -> str:
+def no_header_message(keys: Iterable[str], first: str) -> str:
     """Return the error message for a file in which no line names the keys. `first` is its first line."""
     advice = ""
     if "\0" in first:

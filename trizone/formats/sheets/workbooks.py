@@ -31,7 +31,7 @@ from trizone.formats.sheets.columns import (
     NumberCell,
     Record,
     has_keys,
-    no_header,
+    no_header_message,
     sheet_rows,
 )
 from trizone.formats.sheets.workbook_parts import WorkbookParts
@@ -141,7 +141,7 @@ def _from_header(records: Iterator[Record], options: ReadOptions) -> tuple[Itera
     found = (at for exactly in (True, False) for at in cells if has_keys(cells[at], options.keys, exactly=exactly))
     if (header := next(found, None)) is None:
         first_row = ", ".join(next(iter(cells.values()), []))
-        problem = no_header(options.keys, first_row) if start else ""
+        problem = no_header_message(options.keys, first_row) if start else ""
         return None, False, problem
     is_doubtful = any(sum(map(bool, cells[at])) > 1 for at in cells if at < header)
     return chain(start[header:], records), is_doubtful, ""

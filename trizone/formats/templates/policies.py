@@ -25,13 +25,13 @@ def may_deny(resources: dict[str, Any], path: TemplatePath) -> bool:
     return members(node).get("Effect") != "Allow"
 
 
-def without_emptied(node: Any) -> Any:
+def without_incomplete_statements(node: Any) -> Any:
     """Return properties without statements that have lost all principals or resources, and empty policies."""
     if isinstance(node, list):
-        return [without_emptied(each) for each in node]
+        return [without_incomplete_statements(each) for each in node]
     if not isinstance(node, dict):
         return node
-    kept = {name: without_emptied(each) for name, each in node.items() if name != "ResourcePolicy"}
+    kept = {name: without_incomplete_statements(each) for name, each in node.items() if name != "ResourcePolicy"}
     policy = members(node.get("ResourcePolicy"))
     document = policy.get("PolicyDocument")
     if isinstance(document, dict):

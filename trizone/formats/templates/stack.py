@@ -28,7 +28,7 @@ from trizone.formats.templates.intrinsics import PENDING, UNRESOLVED, function_o
 from trizone.formats.templates.loops import LOOP, LoopExpander
 from trizone.formats.templates.names import Deployed, Exports, LocalTables, StackNames, StackScope, all_pending
 from trizone.formats.templates.parameters import as_text
-from trizone.formats.templates.policies import may_deny, without_emptied
+from trizone.formats.templates.policies import may_deny, without_incomplete_statements
 from trizone.formats.templates.sam import expand_sam
 from trizone.formats.templates.skipping import skipped_effect
 
@@ -473,7 +473,7 @@ class StackTemplate:
         while self._names.placeholders:
             place, warning = self._names.placeholders.popitem()
             self._warn(warning, place)
-        return dict(without_emptied(properties)) if logical_id in self._cut_policies else properties
+        return dict(without_incomplete_statements(properties)) if logical_id in self._cut_policies else properties
 
     def _rescue(self, error: UnknownValueError, path: TemplatePath) -> Any:
         """Return a placeholder for an unknown value, or None to drop it. Raises `error` if a local table needs it.

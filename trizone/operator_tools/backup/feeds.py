@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from trizone.api.tables.replicas import is_replica, others
+from trizone.api.tables.replicas import is_replica, other_replicas_of
 from trizone.cluster.catalog.mappings import MAPPINGS, check_room
 from trizone.cluster.consumer.progress_table import ProgressTable
 from trizone.dynamo.errors import ApiError
@@ -51,7 +51,7 @@ def list_destination(former: Table, restored: Table, listing: RestoreListing, aw
 
 def list_replicas(former: Table, restored: Table, listing: RestoreListing, aws: AwsCommands) -> None:
     """List the replicas in other regions that the table had, and does not have here."""
-    former_regions = (each.region for each in others(former) if is_replica(former, each.region))
+    former_regions = (each.region for each in other_replicas_of(former) if is_replica(former, each.region))
     for region in former_regions:
         if region == aws.region or is_replica(restored, region):
             continue

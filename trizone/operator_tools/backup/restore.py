@@ -65,7 +65,7 @@ from trizone.operator_tools.backup.feeds import MappingRestore, disabled_destina
 from trizone.operator_tools.backup.identifiers import Place, Translation, place_of
 from trizone.operator_tools.backup.listing import AwsCommands, RestoreEntry, RestoreListing, State
 from trizone.operator_tools.backup.rows import RelayedRows
-from trizone.operator_tools.backup.sources import Choice, TablePast, backup_choice, backups_of, newer_objects
+from trizone.operator_tools.backup.sources import Choice, TablePast, backup_choice, backups_of, newer_objects_warning
 from trizone.operator_tools.backup.stacks import StackRestore, read_stacks
 from trizone.operator_tools.backup.users import add_users, reencrypted
 from trizone.toolkit.client.cluster_client import ClusterClient
@@ -176,7 +176,7 @@ async def _restore(
             plans.append(_Plan(definition, choice, None if at else history, insights_by_name(table)))
         elif fallback := FALLBACKS.get(topology.records, definition.table_id):
             earlier[table.name] = fallback
-        if entry.is_latest and (warning := await newer_objects(store, copy.root, table, at)):
+        if entry.is_latest and (warning := await newer_objects_warning(store, copy.root, table, at)):
             listing.warn(warning)
     plans = await _check_keys(store, plans, unlock, has_begun=len(plans) < len(tables))
 

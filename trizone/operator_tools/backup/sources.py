@@ -74,7 +74,7 @@ async def backup_choice(store: ObjectStore, backup: Backup) -> Choice:
     return Choice(None, _cause(check) or NOTHING)
 
 
-async def newer_objects(store: ObjectStore, root: str, table: Table, time: int | None = None) -> str:
+async def newer_objects_warning(store: ObjectStore, root: str, table: Table, time: int | None = None) -> str:
     """Return a warning if the table's data goes on after its newest manifest, as it also does during an upload."""
     if not table.recovery_days:
         return ""

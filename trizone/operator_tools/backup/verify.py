@@ -44,7 +44,7 @@ from trizone.cluster.wire import admin_pb2, common_pb2
 from trizone.dynamo.table import Table, TableKeys
 from trizone.errors import CommandError
 from trizone.operator_tools.backup.copies import CatalogFile, cluster_backups, latest_state, latest_states, open_archive
-from trizone.operator_tools.backup.sources import NOTHING, TablePast, backups_of, newer_objects
+from trizone.operator_tools.backup.sources import NOTHING, TablePast, backups_of, newer_objects_warning
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent, ignore_progress
 
 Restorable: TypeAlias = Literal["yes", "partly", "no"]
@@ -160,7 +160,7 @@ class ArchiveCheck:
                 self._add(await self._backup(catalog.root, key, backup))
             for table in sorted(tables, key=lambda each: each.name):
                 self._add(await self._window(catalog.root, table))
-                if cluster is None and (warning := await newer_objects(store, catalog.root, table)):
+                if cluster is None and (warning := await newer_objects_warning(store, catalog.root, table)):
                     self._report.warnings.append(warning)
         for entry in named:
             backup_names = {each.name for found in backups for each in found.values()}

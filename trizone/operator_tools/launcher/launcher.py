@@ -49,7 +49,7 @@ from trizone.operator_tools.launcher.node_faults import serve_node_faults
 from trizone.operator_tools.launcher.options import UpOptions, check_options
 from trizone.operator_tools.launcher.readiness import wait_until_ready, wait_until_served
 from trizone.operator_tools.launcher.supervisor import Child, Command, on_signals
-from trizone.operator_tools.launcher.tls import make_certificates, secured
+from trizone.operator_tools.launcher.tls import make_certificates, with_certificates
 from trizone.toolkit.client.operator_access import FOLDER
 from trizone.toolkit.local import ports
 from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile
@@ -192,7 +192,7 @@ class Launcher:
         self._certificates = directory.path / FOLDER if cluster.tls else None
         if self._certificates is not None:
             make_certificates(self._certificates, cluster.cluster_id, options.host)
-            self._members = [secured(member, self._certificates) for member in self._members]
+            self._members = [with_certificates(member, self._certificates) for member in self._members]
         # `_secrets` has environment variables by role, which stay out of the settings files.
         self._secrets: dict[str, dict[str, str]] = {}
         self._dax_endpoint = ""

@@ -10,7 +10,7 @@ import msgspec
 from trizone.cluster.security.access import AUTO_ADMIN, OPERATOR, ROUTER, STORAGE_NODE
 from trizone.cluster.settings import RouterSettings
 from trizone.operator_tools.launcher.composition import ProcessSpec
-from trizone.toolkit.client.operator_access import files_of
+from trizone.toolkit.client.operator_access import certificate_settings
 from trizone.toolkit.local.ports import ALL_ADDRESSES, HOST
 
 HOSTS = ("localhost", "127.0.0.1", "::1")
@@ -38,9 +38,9 @@ def make_certificates(folder: Path, cluster_id: str, host: str = HOST) -> None:
     write_pair(folder, HTTPS, new_certificate(authority, identity, HTTPS, HTTPS, hosts, now()))
 
 
-def secured(member: ProcessSpec, folder: Path) -> ProcessSpec:
+def with_certificates(member: ProcessSpec, folder: Path) -> ProcessSpec:
     """Return the process with its role's certificates in its settings. A router's record is marked as HTTPS."""
-    settings = msgspec.structs.replace(member.settings, **files_of(folder, member.record.role))
+    settings = msgspec.structs.replace(member.settings, **certificate_settings(folder, member.record.role))
     if isinstance(settings, RouterSettings):
         settings = msgspec.structs.replace(
             settings, https_certificate=f"{folder}/https.pem", https_key=f"{folder}/https-key.pem"

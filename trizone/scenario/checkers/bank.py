@@ -49,7 +49,7 @@ def balance_of(item: dict[str, Any]) -> int:
     return OPENING + int(item.get("n", {"N": "0"})["N"])
 
 
-def wrong_books(found: Iterable[Item], bank: Bank) -> Iterator[str]:
+def bank_violations(found: Iterable[Item], bank: Bank) -> Iterator[str]:
     """Yield a message for each inconsistency. `found` is all items of the tables, read after all transfers ended."""
     items = {item["id"].get("S", ""): item for item in found}
     accounts = [items.get(f"account-{number}", {}) for number in range(bank.accounts)]

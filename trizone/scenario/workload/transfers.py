@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from random import Random
 from typing import Any
 
-from trizone.scenario.checkers.bank import OPENING, Bank, BankTransfer, balance_of, wrong_books
+from trizone.scenario.checkers.bank import OPENING, Bank, BankTransfer, balance_of, bank_violations
 from trizone.scenario.checks import CheckEvidence
 from trizone.scenario.workload.caller import WorkloadCaller
 from trizone.scenario.workload.tables import WorkloadTables, key_of
@@ -82,7 +82,7 @@ class BankClients:
 
     def audit(self, accounts: list[dict[str, Any]], keys: Iterable[str]) -> None:
         """Compare the accounts at the end with the receipts among these keys, and with what the client heard."""
-        for problem in wrong_books([*accounts, *map(key_of, keys)], self._bank):
+        for problem in bank_violations([*accounts, *map(key_of, keys)], self._bank):
             self._evidence.violate(problem)
 
     def _move(self, account: int, amount: int) -> dict[str, Any]:

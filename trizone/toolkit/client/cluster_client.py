@@ -42,7 +42,7 @@ from trizone.dynamo.table import decode_table
 from trizone.errors import CommandError, SetupError, UnreachableError
 from trizone.toolkit.client import replicators
 from trizone.toolkit.client.dynamo_client import UNSIGNED
-from trizone.toolkit.client.operator_access import operator_transport, settings_in, typed_errors
+from trizone.toolkit.client.operator_access import as_client_errors, operator_transport, settings_in
 from trizone.toolkit.client.router_client import RouterClient, client_error
 from trizone.toolkit.client.status_model import Status, status_of
 from trizone.toolkit.client.target import Endpoint, SettingsFiles, Target, needs_settings, parse_endpoint
@@ -68,7 +68,7 @@ class ClusterClient:
         """Return this client, or one for each running region in the data directory of `trizone up --regions`."""
         if not isinstance(self.target, Path):
             return [self]
-        with typed_errors():
+        with as_client_errors():
             clusters = clusters_in(self.target)
             running = [each for each in clusters if each.in_use()]
         return [ClusterClient(each.path, self._variables) for each in running or clusters]
@@ -96,7 +96,7 @@ class ClusterClient:
             )
         if isinstance(self.target, SettingsFiles):
             return settings_in(self.target.paths, [RouterSettings])
-        with typed_errors():
+        with as_client_errors():
             return settings_in([str(running_cluster(self.target).config / "router-1.toml")], [RouterSettings], {})
 
     @cached_property
@@ -234,7 +234,7 @@ class ClusterClient:
         """Return the list of processes that `trizone up` has written, or None unless the target is a data directory."""
         if not isinstance(self.target, Path):
             return None
-        with typed_errors():
+        with as_client_errors():
             if (run := running_cluster(self.target).run_file()) is None:
                 raise UnreachableError(f"The cluster in {DataDirectory(self.target)} is not running.")
         return run

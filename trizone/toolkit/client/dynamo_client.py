@@ -261,11 +261,11 @@ class DynamoClient:
         """Return a connection, which opens when it is first used."""
         if endpoint.scheme == "http":
             return http.client.HTTPConnection(endpoint.host, endpoint.port, timeout=timeout_s)
-        trusted = trusting(self.variables.get("AWS_CA_BUNDLE") or os.environ.get("AWS_CA_BUNDLE", ""))
+        trusted = client_tls_context(self.variables.get("AWS_CA_BUNDLE") or os.environ.get("AWS_CA_BUNDLE", ""))
         return http.client.HTTPSConnection(endpoint.host, endpoint.port, timeout=timeout_s, context=trusted)
 
 
-def trusting(bundle: str) -> ssl.SSLContext:
+def client_tls_context(bundle: str) -> ssl.SSLContext:
     """Return a TLS context that trusts the authorities in this file, or the system's. Raises SetupError."""
     try:
         return ssl.create_default_context(cafile=bundle or None)

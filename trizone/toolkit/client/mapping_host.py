@@ -17,7 +17,7 @@ from trizone.cluster.net.aws_client import AwsClient, body_of
 from trizone.cluster.net.http_client import HttpError
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.dynamo.errors import unavailable
-from trizone.toolkit.client.dynamo_client import signing_key_in, trusting
+from trizone.toolkit.client.dynamo_client import client_tls_context, signing_key_in
 from trizone.toolkit.client.target import Endpoint
 
 TIMEOUT_S: Final = 3 * WAIT_S
@@ -32,7 +32,7 @@ class HostConnection:
     def __init__(self, endpoint: Endpoint, variables: Mapping[str, str]) -> None:
         self.environment = ChainMap(dict(variables), os.environ)
         self.ca_bundle = self.environment.get("AWS_CA_BUNDLE", "") if endpoint.scheme == "https" else ""
-        trusted = trusting(self.ca_bundle) if self.ca_bundle else None
+        trusted = client_tls_context(self.ca_bundle) if self.ca_bundle else None
         self._client = AwsClient(str(endpoint), None, SystemClock(), trusted)
 
     async def send(self, uuid: str, method: str, body: bytes, *, signed: bool = True) -> bytes:

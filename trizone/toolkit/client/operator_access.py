@@ -29,7 +29,7 @@ FOLDER = "certs"
 _Kind = TypeVar("_Kind", bound=Settings)
 
 
-def files_of(folder: Path, role: str) -> dict[str, str]:
+def certificate_settings(folder: Path, role: str) -> dict[str, str]:
     """Return the settings that name the files of a role's certificate."""
     return {
         "tls_certificate": f"{folder}/{role}.pem",
@@ -50,9 +50,9 @@ def operator_security(settings: Settings) -> Security:
                 f"There is no {folder}/operator.pem, which commands need. Copy it there with operator-key.pem, or, if "
                 f"the authority's key is there: {command_line('certs', 'issue', 'operator', '--directory', folder)}"
             )
-        files = {**files_of(folder, OPERATOR), "tls_authorities": settings.tls_authorities}
+        files = {**certificate_settings(folder, OPERATOR), "tls_authorities": settings.tls_authorities}
         settings = msgspec.structs.replace(settings, **files)
-    with typed_errors():
+    with as_client_errors():
         return dataclasses.replace(security_of(settings, OPERATOR, time.time), login=_login())
 
 
@@ -82,12 +82,12 @@ def settings_in(
 
     `variables`, or the environment if they are None, also supply settings.
     """
-    with typed_errors():
+    with as_client_errors():
         return read_closest_settings(kinds, paths, os.environ if variables is None else variables)
 
 
 @contextmanager
-def typed_errors() -> Iterator[None]:
+def as_client_errors() -> Iterator[None]:
     """Turn the errors of settings and data directories into ClientErrors."""
     try:
         yield

@@ -12,7 +12,7 @@ from trizone.cluster.net.transport import TransportError
 from trizone.cluster.settings import ReplicatorSettings
 from trizone.cluster.wire.regions_pb2 import CompareReply, CompareRequest, StatusReply, StatusRequest
 from trizone.errors import SetupError, UnreachableError
-from trizone.toolkit.client.operator_access import operator_transport, settings_in, typed_errors
+from trizone.toolkit.client.operator_access import as_client_errors, operator_transport, settings_in
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import SettingsFiles
 from trizone.toolkit.local.data_directory import DataDirectory, known_replicators
@@ -81,7 +81,7 @@ def _replicators(target: Path | SettingsFiles) -> list[ReplicatorSettings]:
     if isinstance(target, SettingsFiles):
         return [settings_in(target.paths, [ReplicatorSettings])]
     data = Path(os.path.abspath(target))  # "." has no name
-    with typed_errors():
+    with as_client_errors():
         if data.name in known_replicators(data.parent):  # the folder of one region
             data = data.parent
         regions = [DataDirectory(data / name) for name in sorted(known_replicators(data))]

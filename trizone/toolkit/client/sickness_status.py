@@ -84,7 +84,7 @@ def broken_links(
     return tuple(BrokenLink(source, target, relays[source, target]) for source, target in sorted(relays))
 
 
-def describe_sickness(
+def describe_impairments(
     nodes: Sequence[ImpairedNode], slow: Mapping[str, str], links: Sequence[BrokenLink]
 ) -> Iterator[tuple[str, str]]:
     """Yield what is wrong, and what to do about it."""

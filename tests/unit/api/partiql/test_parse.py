@@ -11,7 +11,7 @@ from trizone.api.partiql.parse import (
     LONG_STATEMENTS_MAX,
     WORDS_MAX,
     WORDS_TOGETHER_MAX,
-    check_together,
+    check_total_tokens,
     parse,
 )
 from trizone.api.partiql.statements import Delete, Exists, Insert, OrderKey, Select, TableReference, Update
@@ -370,10 +370,10 @@ def test_a_long_text_is_one_word() -> None:
 
 def test_the_statements_of_a_request_are_bounded_together() -> None:
     words = " ".join("a" * (WORDS_TOGETHER_MAX // 8))
-    check_together([f"{words} {number}" for number in range(7)])
-    check_together([words] * 100)  # one and the same is read once
+    check_total_tokens([f"{words} {number}" for number in range(7)])
+    check_total_tokens([words] * 100)  # one and the same is read once
     with pytest.raises(ApiError, match="words and signs together"):
-        check_together([f"{words} {number}" for number in range(8)])
+        check_total_tokens([f"{words} {number}" for number in range(8)])
 
 
 @pytest.mark.parametrize(("text", "cause"), [("1e2147483648", "overflow"), ("1e-2147483649", "underflow")])

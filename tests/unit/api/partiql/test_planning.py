@@ -11,7 +11,7 @@ import pytest
 from trizone.api.partiql import columns
 from trizone.api.partiql.next_token import Position, decode_token, encode_token, fingerprint
 from trizone.api.partiql.parse import parse
-from trizone.api.partiql.planning import ReadPlan, item_key, joined, plan_select
+from trizone.api.partiql.planning import ReadPlan, conjunction_of, item_key, plan_select
 from trizone.api.partiql.statements import Select
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
@@ -159,7 +159,7 @@ def test_the_key_of_one_item() -> None:
     assert found is not None
     key, rest = found
     assert key == {"pk": {"S": "a"}, "sk": {"S": "b"}}
-    assert rest == joined(
+    assert rest == conjunction_of(
         [
             tree.Compare("=", tree.Path(("n",)), tree.Value(0)),
             tree.Compare("=", tree.Path(("pk",)), tree.Value(3)),

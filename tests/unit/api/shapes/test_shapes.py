@@ -11,7 +11,7 @@ import botocore
 import pytest
 
 from tests.support.operations import TARGETS
-from trizone.api.shapes.errors import VALUE_TEXT_MAX, failed
+from trizone.api.shapes.errors import VALUE_TEXT_MAX, constraint_message
 from trizone.api.shapes.model import model, shapes
 from trizone.dynamo.errors import ApiError
 
@@ -386,7 +386,9 @@ def test_the_model_has_every_operation() -> None:
 
 
 def test_a_long_list_is_cut_and_still_ends_as_one() -> None:
-    text = failed("[" + ", ".join(["Put(tableName=t)"] * 1_000) + "]", "transactItems", "Member must be short")
+    text = constraint_message(
+        "[" + ", ".join(["Put(tableName=t)"] * 1_000) + "]", "transactItems", "Member must be short"
+    )
     assert text.startswith("Value '[Put(tableName=t), ")
     assert "]' at 'transactItems' failed" in text
     assert len(text) < VALUE_TEXT_MAX + 200

@@ -72,7 +72,7 @@ def test_every_option_is_shown_as_it_was_given():
         "DestinationConfig": {"OnFailure": {"Destination": "arn:aws:s3:::dead"}},
         "Local": True,
     }
-    assert options.shown(created(**members), ARNS, "").items() >= members.items()
+    assert options.describe_mapping(created(**members), ARNS, "").items() >= members.items()
 
 
 @pytest.mark.parametrize(

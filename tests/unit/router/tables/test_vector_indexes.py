@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.support.fakes.router_tables import ALL, INVALID, UNITS, Catalog, ask, context, error, new, provisioned
-from trizone.api.tables.index_updates import check_table_can_go
+from trizone.api.tables.index_updates import check_table_deletable
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
@@ -284,8 +284,8 @@ def test_a_table_whose_allocation_is_stuck_can_be_deleted():
     table = creating(MIXED, "near", backfilling=False)
     with patch.object(JOBS.__class__, "get", lambda *_: Job("index", table.id, "abc/near", 1_000.0)):
         with pytest.raises(ApiError, match="Cannot delete table"):
-            check_table_can_go(table, Topology(), 1_059.0)
-        check_table_can_go(table, Topology(), 1_061.0)
+            check_table_deletable(table, Topology(), 1_059.0)
+        check_table_deletable(table, Topology(), 1_061.0)
 
 
 async def test_a_locked_table_can_be_deleted_while_it_gains_an_index():
