@@ -25,8 +25,8 @@ LARGE_CLASSES = {
 
 
 def code_lines(path):
-    """Count a file's lines without its docstrings and imports, so that explaining code never makes it too long."""
-    lines = (ROOT / path).read_text().count("\n")
+    """Count a file's lines without comments, docstrings and imports, so that explanations never make it too long."""
+    lines = sum(not line.lstrip().startswith("#") for line in (ROOT / path).read_text().splitlines())
     for node in statements(tree(path)):
         is_docstring = isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
         if is_docstring or isinstance(node, ast.Import | ast.ImportFrom):

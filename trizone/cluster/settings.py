@@ -160,7 +160,7 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     any other value does."""
     roll_call_seconds: Annotated[float, Meta(ge=0)] = 4.0
     """How long a restarted process waits for absent peers, which may know that it has [lost
-    writes](disks.md#a-process-that-has-forgotten). `inf` waits without end."""
+    writes](disks.md#a-disk-has-lost-writes). `inf` waits without end."""
     scrub_interval: Seconds = 3600.0
     """The time in which every row is checked for damage, if `scrub_bytes_per_second` allows."""
     scrub_bytes_per_second: Bytes = 32 << 20
@@ -268,7 +268,7 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """With throttling, how many calls that describe, list or change tables each router serves in a second."""
     roll_call_seconds: Annotated[float, Meta(ge=0)] = 4.0
     """How long a restarted process waits for absent peers, which may know that it has [lost
-    writes](disks.md#a-process-that-has-forgotten). `inf` waits without end."""
+    writes](disks.md#a-disk-has-lost-writes). `inf` waits without end."""
     feature_level_max: Annotated[int, Meta(ge=-1)] = -1
     """The feature level rises no higher than this, which keeps a downgrade possible. -1: no limit."""
 

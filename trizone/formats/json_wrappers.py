@@ -28,7 +28,7 @@ TABLES_MAX: Final = 2_500
 """DynamoDB's default quota for a region."""
 
 FileRows: TypeAlias = Iterator[FileRow]
-Read: TypeAlias = Callable[["Walk", Outline], FileRows]
+Read: TypeAlias = Callable[["JsonWalker", Outline], FileRows]
 """A function that consumes the next object, given its folded outline, and yields the rows in it."""
 
 _CURSORS: Final = {"lastevaluatedkey", "nexttoken", "lastkey"}
@@ -380,7 +380,8 @@ WRAPPERS: Final = (
     ),
 )
 _NOT_AN_ITEM: Final = _refusal(
-    f"The object lacks the key and has lists of objects; to import each into a table of its name, add --format {LISTS_DIALECT}"
+    "The object lacks the key and has lists of objects; "
+    f"to import each into a table of its name, add --format {LISTS_DIALECT}"
 )
 
 

@@ -3,5 +3,5 @@
 launcher        starts and supervises its processes on one machine, for `trizone up`
 container       adapts the command line to the container image
 backup          backs up and restores all tables, users and stacks
-support_bundle  collects its state and logs in one file
+support_bundle  collects its state in one file
 """

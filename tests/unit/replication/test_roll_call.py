@@ -1,7 +1,7 @@
 """Tests the two defences against a voter that has lost flushed data, such as after its disk was restored.
 
-In the *roll call*, messages carry their sender's count of flushes. A peer (the attester) remembers the count, so a lower
-one proves a loss. To cover losses that no peer can prove, a restarted replica marks its votes as *doubtful* for a
+In the *roll call*, messages carry their sender's count of flushes. A peer (the attester) remembers the count, so a
+lower one proves a loss. To cover losses that no peer can prove, a restarted replica marks its votes as *doubtful* for a
 while. Such votes count only in a unanimous election.
 """
 
@@ -84,8 +84,8 @@ def test_restarts_and_late_messages_never_prove_a_loss(seed):
         if random.random() < 0.1:
             calls[own] = RollCall(step << RUN_BITS, calls[own].flushes, calls[own].heard, pytest.fail)
         sent.append((own, calls[own].flush_counts(1 - own)))
-        sender, stamp = random.choice(sent[-20:])
-        calls[1 - sender].hear(sender, stamp)
+        sender, counts = random.choice(sent[-20:])
+        calls[1 - sender].hear(sender, counts)
     assert calls[0].hear(1, calls[1].flush_counts(0))
 
 

@@ -88,7 +88,8 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         source, item, returning = parts
         if len(source) > 1:
             raise validation(
-                f"FROM clause may only contain a single table name in data manipulation statements at {token_position(source[0])}"
+                "FROM clause may only contain a single table name in data manipulation statements "
+                f"at {token_position(source[0])}"
             )
         if returning is not None:
             raise validation("RETURNING is not supported in INSERT")

@@ -132,7 +132,8 @@ class Conditions:
         if type_name in _UNSUPPORTED_TYPES:
             raise validation(
                 f"Unsupported data type for IS operator: {_UNSUPPORTED_TYPES[type_name]}. Supported data types are "
-                f"[MISSING, NULL, BOOLEAN, BLOB, STRING, NUMERIC, STRUCT, TUPLE, LIST] at {token_position(operand.token)}"
+                "[MISSING, NULL, BOOLEAN, BLOB, STRING, NUMERIC, STRUCT, TUPLE, LIST] "
+                f"at {token_position(operand.token)}"
             )
         if type_name not in _TYPES:
             raise malformed("Expected type name")
