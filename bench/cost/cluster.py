@@ -13,6 +13,7 @@ from types import SimpleNamespace
 from typing import Any, Final
 from unittest.mock import patch
 
+import trizone
 from bench.cost.counts import CostError
 from trizone.cluster.net.memory_transport import MemoryServer, _Pipe
 from trizone.cluster.runtime.clock import SystemClock
@@ -22,9 +23,9 @@ from trizone.cluster.runtime.local_disk import UnsyncedDisk, UnsyncedFile
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 
-try:
+if Path(trizone.__path__[0], "testing").is_dir():
     from trizone.testing.embedded import services
-except ModuleNotFoundError:  # the measured checkout is release 0.4.0 or older
+else:  # the measured checkout is release 0.4.0 or older
     from trizone.launcher import services  # type: ignore[import-not-found,no-redef]
 
 SEED: Final = 1
