@@ -28,9 +28,9 @@ _log = logging.getLogger("replicator")
 
 async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
     """Serve until `stop` is set. Raises OSError when a port is taken."""
-    clock = AgreedClock(SystemClock())
+    clock = AgreedClock(SystemClock())  # follows the time on which the cluster's clocks agree
     transport = GrpcTransport(security_of(settings, REPLICATOR, clock.calendar))
-    faults = FaultAgent(settings, transport)
+    faults = FaultAgent(settings, transport)  # wraps the transport for fault injection
     replicator = Replicator(settings, faults.transport, clock, SystemRandom())
     registry = process_registry()
     status = StatusServer(registry, lambda: replicator.ready)
@@ -44,6 +44,7 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
         await status.start(settings.metrics_listen)
         _log.info("replicator of %s serves at %s", settings.region, replicator.address)
         with watchdog(settings.watchdog_seconds):
+            # `refused` raises TooOldError once the cluster requires a newer version than this process runs.
             await until_stopped(stop, replicator.catalog.refused())
     finally:
         await replicator.stop()

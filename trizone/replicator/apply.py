@@ -3,6 +3,10 @@
 This is the receiving end of `link.py` and of the repairs of `compare.py`. Regions split their tables independently, so
 the rows of one request are regrouped by local partition. Each partition's leader then decides by last writer wins
 whether a row *won* and is written, or *lost*.
+
+A link's rows carry their *positions* in the log of the sending partition. Each local partition remembers up to which
+position it has *taken* that partition's changes, and ignores earlier ones, so a request may be repeated. The repairs of
+a comparison, called *mending*, have no positions.
 """
 
 from __future__ import annotations
@@ -56,12 +60,14 @@ class ApplyCatalog(Protocol):
 def named_table(topology: Topology, own_region: str, name: regions_pb2.TableName) -> Table:
     """Return the local table that another region's request names. Raises NotInRegionError.
 
-    Both regions must be current replicas, with the same entries that the sender knows: `name.since` identifies this
-    region's and `name.life` the sender's. So a region that rejoined is not confused with its earlier replica.
+    Both regions must be current replicas (`PRESENT`), and must have joined at the times that the sender states:
+    `name.since` for this region, and `name.life` for the sender, `name.region`. So a region that left and rejoined is
+    not confused with its earlier replica.
     """
     if name.to_region != own_region:
         raise NotInRegionError(f"This is region {own_region}, not {name.to_region}")
     table = topology.table_named(name.table)
+    # Only a global table has a `region`.
     if table is None or not table.region or table.status in ("CREATING", "DELETING"):
         raise NotInRegionError(f"Region {own_region} has no global table {name.table} yet")
     mine, theirs = replica_of(table, own_region), replica_of(table, name.region)
@@ -81,7 +87,10 @@ class RegionApplier:
         self._requests = requests
 
     async def apply(self, request: regions_pb2.ApplyRequest) -> regions_pb2.ApplyReply:
-        """Apply the changes of one remote partition. The reply's `taken` says up to where they are durable."""
+        """Apply the changes of one remote partition. The reply's `taken` says up to where they are durable.
+
+        The error type "Passing" stands for a transient failure, after which the sender tries again.
+        """
         return await self._with_retries(
             lambda: self._apply(request), lambda text: regions_pb2.ApplyReply(error_type="Passing", error=text)
         )
@@ -100,7 +109,7 @@ class RegionApplier:
             except StalePlanError:
                 await self._catalog.refresh()
             except NotInRegionError as error:
-                await self._catalog.refresh()
+                await self._catalog.refresh()  # it may be out of date, in which case the sender's retry succeeds
                 return error_reply(str(error))
             except ApiError as error:
                 return error_reply(error.message)
@@ -111,7 +120,7 @@ class RegionApplier:
         calls = [
             Call(
                 table,
-                rows[0].key,
+                rows[0].key,  # routes the call to the partition of all these rows
                 storage_pb2.RegionalWrite(
                     life=request.table.life,
                     source=request.source,
@@ -141,7 +150,10 @@ class RegionApplier:
 async def mend(
     requests: ApplyCaller, topology: Topology, table: Table, rows: Iterable[storage_pb2.RegionalRow], read_ms: int
 ) -> regions_pb2.MendReply:
-    """Write those of a comparison's rows that win, and count them. `read_ms` is their read time. Raises ApiError."""
+    """Write those of a comparison's rows that win, and count them. Raises ApiError.
+
+    `read_ms` is when the rows were read. Storage nodes refuse old reads, which could bring a deleted item back.
+    """
     calls = [
         Call(table, group[0].key, storage_pb2.RegionalWrite(rows=group, read_ms=read_ms))
         for group in by_partition(topology, table, rows)

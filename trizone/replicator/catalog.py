@@ -1,7 +1,9 @@
 """The replicator's client for its own region's catalog, which it polls and changes through auto-admin.
 
-A *witness* is a region's record of a strong table for which it keeps only the journal. It has the form of a `Table`
-with the id 0.
+The catalog holds the cluster's table definitions and nodes; auto-admin is the service that owns it. A global table is
+one whose `region` is set. If it is *strong* (strongly consistent), three regions order its writes in a shared log, its
+*journal*. A region may keep only the journal and no items. Its catalog then has a *witness* in place of the table: a
+`Table` with the id 0, stored among the `WITNESSES` records.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ class RegionCatalog(CatalogClient):
 
     @property
     def known(self) -> bool:
-        """Whether the copy is usable: it lists storage nodes, which that of an auto-admin with a lost disk does not."""
+        """Whether the copy is usable, that is, lists storage nodes. An auto-admin that lost its disk lists none."""
         return bool(self._topology.nodes)
 
     async def _ask(self) -> bool:
@@ -85,5 +87,5 @@ async def change_journal(catalog: RegionCatalog, table: Table, change: Callable[
 
     if table.id:
         await change_table(catalog, table.name, guarded)
-    else:
+    else:  # a witness; if its record is gone, `each` is None and stays so
         await catalog.changes.change_record(WITNESSES, str(table.journal.id), lambda each: each and guarded(each))

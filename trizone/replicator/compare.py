@@ -93,7 +93,10 @@ class _Repair:
     diverged: int = 0
 
     async def mend(self, rows: _Rows, write: Callable[[_Rows], Awaitable[int]]) -> int:
-        """Write the rows with `write`, which returns how many won, and return the total."""
+        """Write the rows with `write`, which returns how many won, and return the total.
+
+        Delivered and recent rows are written separately, since only the winners among the former count as `diverged`.
+        """
         delivered_rows = [row for row in rows if row.stamp <= self.delivered]
         recent_rows = [row for row in rows if row.stamp > self.delivered]
         won = await write(delivered_rows) if delivered_rows else 0
@@ -153,7 +156,8 @@ class Comparer:
         if theirs is None or own is None:
             result.error = f"Region {region} has no replica of the table"
             return result
-        # `since` identifies a replica, so that a region that left and rejoined is not taken for its earlier replica.
+        # `since` and `life` say when the other region and this one joined the table, so that a region that left and
+        # rejoined is not taken for its earlier replica.
         name = regions_pb2.TableName(
             region=self._region, to_region=region, table=table.name, since=theirs.since, life=own.since
         )
@@ -192,7 +196,7 @@ class Comparer:
             return
         await self._sleep(RECHECK_DELAY_S)
         if differing := await self._differing_ranges(table, name, small, result):
-            with contextlib.suppress(ApiError, PeerError):  # then every repair counts
+            with contextlib.suppress(ApiError, PeerError):  # on failure, every repair counts as divergence
                 repair.delivered = await self._delivered_stamp(table)
         for range_, _ in differing:
             result.differing += 1
@@ -238,7 +242,7 @@ class Comparer:
                 digest = storage_pb2.Digest(low=range_.low, high=range_.high, after=after)
                 reply = (await self._requests.call(Call.to(partition, table, digest))).digest
                 total, items, after = total + int.from_bytes(reply.sum, "big"), items + reply.items, reply.after
-                if not after:
+                if not after:  # that was the last page
                     return total, items
 
         sums = await fan_out(self._requests, table.id, sum_of, KeyRange.of_hashes(range_.low, range_.high))
@@ -290,7 +294,11 @@ class Comparer:
     async def _rows_here(
         self, table: Table, range_: regions_pb2.Range, after: bytes, *, tombstones: bool
     ) -> regions_pb2.RowsReply:
-        """Read the next page of a range after the row key `after`, from the first partition that has any rows."""
+        """Read the next page of a range after the row key `after`, from the first partition that has any rows.
+
+        An empty `after` asks for the first page, and in the reply marks the last. A row key begins with its hash, so it
+        can be compared with the bounds of ranges and partitions.
+        """
         end = KeyRange.of_hashes(range_.low, range_.high).high
         read = storage_pb2.ReadRange(low=range_.low, high=range_.high, after=after, tombstones=tombstones)
         for partition in self._requests.topology.partitions_of(table.id):

@@ -52,7 +52,10 @@ class _Settled(NamedTuple):
 
 
 class _Recorded(NamedTuple):
-    """A horizon, with the boot time and the partitions' positions before it was computed."""
+    """A horizon, with the boot time and the partitions' log positions before it was computed.
+
+    `positions` is by partition id. Tombstones written after them are not covered, whatever their stamps.
+    """
 
     at: float
     stamp: int
@@ -134,7 +137,8 @@ class Horizon:
     async def _collect(self, table: Table) -> None:
         """Record the table's horizon, and delete tombstones up to one that was recorded at least `retention_s` ago."""
         now = self._clock.boottime()
-        # A partition that has applied a later stamp needs no log entry to settle, so a past time spares the busy ones.
+        # Promising `settle_ms` costs a partition a log entry, unless it has already applied a write with a later stamp.
+        # With a time in the past, only idle partitions need that entry.
         settle_ms = int((self._clock.wall() - self._retention_s / 2) * 1000)
         before = await self._settled_here(table, 0)  # 0 only asks, and advances no partition's clock
         if not before.has_tombstones:
@@ -142,10 +146,11 @@ class Horizon:
         horizon = await self._settled_everywhere(table, settle_ms)
         horizons = self._horizons.setdefault(table.id, deque())
         horizons.append(_Recorded(now, horizon, before.positions))
+        # Take the highest horizon that has waited out the retention. If there is none, the stamp 0 deletes nothing.
         due = _Recorded(now, 0, {})
         while horizons and now - horizons[0].at >= self._retention_s:
             due = max(horizons.popleft(), due, key=lambda each: each.stamp)
-        if stamp := min(due.stamp, horizon):
+        if stamp := min(due.stamp, horizon):  # the new horizon may be lower, if a clock was set back
             orphans = not receiving_regions(table) or self._has_compared_equal(table)
             await self._drop_tombstones(table, stamp, due.positions, orphans=orphans)
 
@@ -172,7 +177,8 @@ class Horizon:
         settled: dict[str, int] = {}
         positions: dict[int, int] = {}
         has_tombstones = False
-        # A table that has lost all its other regions still says whether it holds tombstones: ("", 0) stands in for one.
+        # Partitions know a region by its `number`. If no other region is left, they must still be asked for their
+        # positions and tombstones, so the placeholder ("", 0) makes the loop run once.
         regions = [(replica.region, replica.number) for replica in receiving_regions(table)] or [("", 0)]
         for region, number in regions:
             for partition in self._catalog.topology.partitions_of(table.id):
@@ -190,7 +196,8 @@ class Horizon:
         theirs, own = replica_of(table, region), replica_of(table, self._region)
         assert theirs is not None
         assert own is not None
-        # `since` identifies a replica, so that a region that left and rejoined is not taken for its earlier replica.
+        # `since` and `life` say when the other region and this one joined the table, so that a region that left and
+        # rejoined is not taken for its earlier replica.
         request = regions_pb2.HorizonRequest(
             table=regions_pb2.TableName(
                 region=self._region,

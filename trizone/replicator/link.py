@@ -1,9 +1,17 @@
 """Replicates the changes of one partition to one region. The replicator runs one such *link* per pair.
 
-The partition's leader keeps a *cursor* for the region, the log position up to which that has all changes, and returns
-the changes after it in order. The link sends one request at a time, waits until it is durable there, and confirms it to
-the leader with its next read. The cursor therefore never runs ahead. A replicator that takes over resumes at the
-cursor, and the region ignores the duplicates.
+The partition's leader keeps a *cursor* for the region, the log position up to which the region has all changes, and
+returns the changes after it in order. The link sends one request at a time, waits until it is durable there, and
+confirms it to the leader with its next read. The cursor therefore never runs ahead. A replicator that takes over
+resumes at the cursor, and the region ignores the duplicates.
+
+The link reports these conditions in its `state`:
+
+- *standby*: the leader lets another replicator read for this region.
+- *cut off*: the region fell so far behind that the leader no longer keeps changes for it.
+- *parked*: the region rejects the changes, because their timestamps are too far ahead of its clock. The link keeps
+  reading and sending them again.
+- *filled*: the region has received the items that existed before it joined.
 """
 
 from __future__ import annotations
@@ -55,7 +63,11 @@ class LinkCaller(Protocol):
 
 
 class LinkKey(NamedTuple):
-    """Identifies a link. `number` and `since` are from the region's entry, so a region that rejoins gets new links."""
+    """Identifies a link.
+
+    `number` is the id by which storage nodes know the receiving region, and `since` is when that region joined the
+    table. Both change if it leaves and rejoins, so it then gets new links.
+    """
 
     table: int
     partition: int
@@ -70,7 +82,7 @@ class RegionLinkHost(Protocol):
     clock: Clock
     region: str
     reader: int
-    """A random number of this process."""
+    """A random id of this process, by which a partition's leader tells the replicators apart."""
     peers: PeerRegions
 
     @property
@@ -147,7 +159,7 @@ class Link:
         await self._poll_backlog(table, partition)
         if changes.rows:
             await self._send(table, changes)
-        if self.state.parked:  # the next read tells whether the leader's time has been corrected
+        if self.state.parked:  # keep the position, so that the next step reads the rejected changes again
             return PARKED_INTERVAL_S
         self._delivered_position = max(self._delivered_position, changes.next)
         self.state.filled = self.state.filled or changes.filled
@@ -183,7 +195,7 @@ class Link:
                 to_region=self.key.region,
                 table=table.name,
                 since=self.key.since,
-                life=0 if own is None else own.since,
+                life=0 if own is None else own.since,  # when this region joined; the receiver checks both times
             ),
             source=self.key.partition,
             position=position,

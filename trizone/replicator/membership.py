@@ -15,6 +15,10 @@ other regions through their states:
 The replicator calls `round` every `exchange_interval`, and serves other regions with `exchange` and `join`. Each long
 operation is a separate idempotent step that any number of replicators may run. Throughout, `local` is a table's
 definition in this region, and `remote` its definition in another.
+
+A definition's `region` names the region that holds it, and is empty unless the table is global. `PRESENT` stands for
+CREATING, FILLING and ACTIVE. A *strong* (strongly consistent) table has a `journal`, a log that its regions share in
+place of links; a *witness* is a region that keeps only the journal.
 """
 
 from __future__ import annotations
@@ -132,7 +136,7 @@ class RegionMembership:
         `refused` is final, while an `error` without it means that the caller should try again.
         """
         remote = decode_table(request.definition)
-        if remote.journal is None or request.to_region != self._region:
+        if remote.journal is None or request.to_region != self._region:  # `_create_replica` refuses the latter
             return await self._create_replica(request, remote)
         if remote.journal.witness != self._region and (reply := await self._create_replica(request, remote)).error:
             return reply
@@ -176,7 +180,8 @@ class RegionMembership:
                 return newest
             own = replica_of(table, self._region)
             assert own is not None
-            # Existing region numbers keep their meaning.
+            # Stored items name the region that wrote them by an index into `origins`, so an existing list must stay.
+            # Its first two places are both this region: for its own writes, and for those recovered from others.
             sole_replica = msgspec.structs.replace(
                 newest,
                 region=self._region,
@@ -258,7 +263,11 @@ class RegionMembership:
                 await change_table(self._catalog, name, partial(self._merged, remote))
 
     def _merged(self, remote: Table, local: Table) -> Table:
-        """Return `local` with the newer entries and settings of `remote`, and with its requests and answers handled."""
+        """Return `local` with the newer entries and settings of `remote`, and with its requests and answers handled.
+
+        Those are requests to read or change one replica's own settings (`shared_settings.py`). They need the feature
+        level STACKS, and a clock that has been compared with the cluster's others, since they have deadlines.
+        """
         if not is_same_table(local, remote):  # after a conflict, the name may belong to a new table
             return local
         local = with_newer_settings(with_entries(local, remote.replicas), remote)
@@ -328,11 +337,12 @@ class RegionMembership:
     async def _delete_if_removed(self, table: Table) -> None:
         """Delete the table here if this region was removed from it, or if its journal could not be created."""
         own = replica_of(table, self._region)
+        # A journal without voters has never started. Only then does CREATION_FAILED also call for the deletion.
         failed_bootstrap = ("CREATION_FAILED",) if table.journal is not None and not table.journal.voters else ()
         if own is None or own.state not in ("DELETING", "REMOVED", *failed_bootstrap) or table.status != "ACTIVE":
             return
         record = self._catalog.topology.tables.get(table.id)
-        if record is None or record.table.deleted_name:
+        if record is None or record.table.deleted_name:  # already deleted
             return
         try:
             # Another replicator may have deleted it already, and the name may belong to a new table.

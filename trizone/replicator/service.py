@@ -2,9 +2,13 @@
 
 The clock, randomness and network are injected, by `__main__.py`, the launcher or a simulation.
 
-Replicators are stateless: partition leaders keep the cursors, and auto-admin keeps the membership. Any number may run
-or crash. Each has a *link* per partition and destination region; the partition's leader lets one replicator read while
-the others stand by. One replicator owns the region's journals, the logs of its strong tables.
+Replicators are stateless: partition leaders remember how far each region has received their changes, and auto-admin
+keeps the *membership*, the list of each table's regions. Any number may run or crash. Each has a *link* per partition
+and destination region; the partition's leader lets one replicator read while the others stand by. One replicator owns
+the region's *journals*, the logs that take the place of links for strongly consistent tables.
+
+Two periodic tasks clean up. The *scrub* compares tables between regions and repairs differences. `Horizon` deletes the
+tombstones of deleted items once no older write can arrive.
 """
 
 from __future__ import annotations
@@ -68,6 +72,7 @@ class Replicator:
         self.reader = random.below((1 << 63) - 1) + 1  # identifies this process to partition leaders
         self.peers = PeerRegions(transport, settings.peers)
         self.catalog = RegionCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds)
+        # Other regions count as supporting no optional feature until they report their feature level.
         self.catalog.region_levels = dict.fromkeys(self.peers.regions, 0)
         self.requests = Executor(
             transport, self.catalog, clock, settings.cluster_id, silence=SILENCE_TIMEOUT_S, name=settings.name
@@ -151,7 +156,7 @@ class Replicator:
         """Start and stop links to match the catalog."""
         wanted = wanted_links(self.catalog.global_tables(), self.topology, receiving_regions)
         for key in [key for key in self._links if key not in wanted]:
-            self._links.pop(key)[1].cancel()
+            self._links.pop(key)[1].cancel()  # the link's task
         for key in sorted(wanted - self._links.keys()):
             link = Link(key, self, asyncio.sleep)
             self._links[key] = (link, self._tasks.restarting("region_link", link.run))
@@ -159,6 +164,7 @@ class Replicator:
     # --- callbacks for components ---
 
     def _links_of(self, table: Table, replica: RegionReplica) -> list[Link]:
+        """Return the table's links to a replica. `since`, its time of joining, excludes the region's earlier ones."""
         return [
             link
             for key, (link, _) in self._links.items()
@@ -182,6 +188,7 @@ class Replicator:
         return all(partition.id in filled for partition in self.topology.partitions_of(table.id))
 
     def _is_cut_off(self, table: Table, replica: RegionReplica) -> bool:
+        """Return whether the replica fell so far behind that a partition no longer keeps changes for it."""
         return any(link.state.cut_off for link in self._links_of(table, replica))
 
     def _has_compared_equal(self, table: Table) -> bool:
@@ -208,18 +215,22 @@ class Replicator:
         Each pair of regions compares once per `scrub_interval`. Once a region has left, they also compare after each
         change of membership, because its last writes may have reached only some of them.
         """
-        at, membership_at, _ = self._comparisons.get((table.id, replica.region), (0.0, 0, False))
+        compared_at, membership_at, _ = self._comparisons.get((table.id, replica.region), (0.0, 0, False))
         has_lost_region = any(each.state not in PRESENT for each in table.replicas)
         if membership_at != _membership_changed_at(table) and has_lost_region:
             return True
-        if not at:
-            # The first comparison is due after one interval, and only one region of each pair runs it.
+        if not compared_at:
+            # The pair is new to this process. Start its timer, so that the first comparison is due after one interval.
             self._comparisons[table.id, replica.region] = _LastComparison(self.clock.boottime(), membership_at, False)
             return False
-        return self.region < replica.region and self.clock.boottime() - at >= self.settings.scrub_interval
+        # A comparison repairs both sides, so only the region whose name sorts first runs it.
+        return self.region < replica.region and self.clock.boottime() - compared_at >= self.settings.scrub_interval
 
     async def _delivered(self, table: Table) -> int:
-        """Forward to `self.horizon`, which does not exist yet when the comparer is built."""
+        """Return a timestamp up to which every region has every write.
+
+        This wrapper is needed because `self.horizon` does not exist yet when the comparer is built.
+        """
         return await self.horizon.delivered(table)
 
     async def _compare(self, table: Table, region: str) -> regions_pb2.Comparison:

@@ -1,6 +1,7 @@
 """Reports the state of a replicator's links and journals, for `trizone regions status` and as Prometheus metrics.
 
-A link sends one partition's changes to one region. A journal is the log of a table with strong consistency.
+A link sends one partition's changes to one region. A journal is the log of a table with strong consistency. One
+replicator of a region owns its journals, while the others are on *standby*.
 """
 
 from __future__ import annotations
@@ -128,6 +129,7 @@ class ReplicatorMetrics(Collector):
         yield from (lag, pending, parked, sent, conflicts, unreachable)
 
 
+# Each metric is (the end of its name, its help text, the function that reads its value).
 _JOURNAL_GAUGES: Final[tuple[tuple[str, str, Callable[[regions_pb2.JournalStatus], float]], ...]] = (
     ("kept_entries", "Entries that this region's copy of a journal holds.", lambda each: each.kept),
     ("unapplied_entries", "Committed entries that this region's table lacks.", lambda each: each.unapplied),
@@ -148,7 +150,8 @@ class JournalMetrics(Collector):
 
     def collect(self) -> Iterator[CounterMetricFamily | GaugeMetricFamily]:
         labels = ("region", "table")
-        journals = {each.table: each for each in self._journals()}  # an ended journal's witness may share a name
+        # Labels must be unique, so keep one journal per table name: an ended one may linger beside its successor.
+        journals = {each.table: each for each in self._journals()}
         has_leader = GaugeMetricFamily(
             "trizone_journal_has_leader", "1 while this replicator runs a journal and knows its leader.", labels=labels
         )

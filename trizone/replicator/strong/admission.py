@@ -1,11 +1,11 @@
 """Decides, on a journal's leader, which submitted writes enter the journal: optimistic concurrency control. Pure.
 
-A region sends the leader a *submission*: new rows, and the *base*, the journal position that its table had applied when
-it computed them.
+The journal is the Raft log that orders the writes of a strongly consistent global table. A region sends its leader a
+*submission*: new rows, and the *base*, the journal position that its table had applied when it computed them.
 
 A row is admitted only if no entry after its submission's base, committed or not, has its key. So every write was
-computed from the journal's previous value. A row that was refused once is refused in every later entry too, and one
-that was admitted conflicts with its own copy. A submission may therefore be sent any number of times.
+computed from the journal's previous value. A submission may be sent any number of times: a row that was refused is
+refused again, and so is one that was admitted, because its own first entry now lies after its base.
 """
 
 from __future__ import annotations
@@ -34,11 +34,12 @@ class JournalAdmission:
 
         The entry has only the admitted rows. It lists the indexes of the others: in `lost` if another region has
         written the key since the base, and in `expired` if the same region has, or if the base is too old to check.
+        The submitting region retries an expired write, while a lost one may fail with a conflict.
         """
         region, base = submission.region, submission.base
         entry = regions_pb2.JournalEntry(id=submission.id, region=region, ends=submission.ends)
         for index, row in enumerate(submission.rows):
-            written_at, writer = self._written.get(row.key, (0, region))
+            written_at, writer = self._written.get(row.key, (0, region))  # position 0: no recent write
             if written_at <= base and self._known_after <= base:
                 entry.rows.append(row)
                 self._record(row.key, position, region)

@@ -72,13 +72,14 @@ class JournalApplier:
         while log.applied < last:
             entries = self._from_cache() or await log.store.read(log.applied + 1, last)
             contents = [regions_pb2.JournalEntry.FromString(entry.payload) for entry in entries]
+            # The number of entries to apply: those before the one that ends the journal, or else all.
             count = next((index for index, content in enumerate(contents) if content.ends), len(contents))
             rows = []
             for position, content in enumerate(contents[:count], log.applied + 1):
                 for row in content.rows:
                     row.position, row.region = position, content.region
                     rows.append(row)
-            while rows and self._table.id:
+            while rows and self._table.id:  # retry until written; skipped without rows, and in a witness
                 if await self._write(rows, log.applied + count):
                     break
                 await asyncio.sleep(RETRY_INTERVAL_S)
@@ -95,21 +96,22 @@ class JournalApplier:
         size, next_position = 0, self._log.applied + 1
         while self._cache and self._cache[0].position <= next_position + len(entries) and size < BATCH_BYTES:
             self._cached_bytes -= _size(entry := self._cache.popleft())
-            if entry.position >= next_position:
+            if entry.position >= next_position:  # earlier ones were already applied from the store
                 entries.append(entry)
                 size += _size(entry)
         return entries
 
     async def _write(self, rows: list[storage_pb2.RegionalRow], position: int) -> bool:
         """Write the rows of the entries up to `position` to their partitions, and return whether all succeeded."""
-        context, journal = self._context, self._log.store.head.journal
+        context, journal_id = self._context, self._log.store.head.journal
         table = context.newest(self._table)
         try:
             calls = [
                 Call(
                     table,
                     group[0].key,
-                    storage_pb2.RegionalWrite(life=journal, position=position, rows=group, from_journal=True),
+                    # `life` identifies the log to which `position` refers.
+                    storage_pb2.RegionalWrite(life=journal_id, position=position, rows=group, from_journal=True),
                 )
                 for group in by_partition(context.executor.topology, table, rows)
             ]
@@ -118,7 +120,7 @@ class JournalApplier:
                     raise result
                 if result.HasField("failure"):
                     raise error_of(result.failure)
-        except (StalePlanError, NotInRegionError):
+        except (StalePlanError, NotInRegionError):  # the schema or the partitions have changed
             return False
         except ApiError as error:
             self.error = f"the table takes no writes: {error.message}"

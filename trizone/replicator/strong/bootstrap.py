@@ -95,7 +95,7 @@ class JournalBootstrap:
         # A timer that `_clean_up` does not carry over in this round is reset.
         waiting_since, self._waiting_since = self._waiting_since, {}
         self._round_deadline = self._time.now() + ROUND_TIMEOUT_S
-        local.sort(key=lambda _: self._context.random.below(1 << 30))  # one that hangs must not always come first
+        local.sort(key=lambda _: self._context.random.below(1 << 30))  # shuffle, so a slow one cannot starve the rest
         for table in local:
             try:
                 if table.status == "ACTIVE":
@@ -123,7 +123,8 @@ class JournalBootstrap:
 
         Raises ApiError or PeerError if a later round should try again.
         """
-        for region in journal.regions[1:]:  # a new cluster starts at its own highest level, whatever its peers run
+        # Check the others' feature levels. This region's may be higher: a new cluster starts at the highest it knows.
+        for region in journal.regions[1:]:
             level = self._catalog.region_levels.get(region, 0)
             if level < (Feature.VECTOR_INDEXES if table.vector_indexes else Feature.STRONG_REGIONS):
                 lacking = "strong consistency" if level < Feature.STRONG_REGIONS else "vector indexes"
@@ -146,7 +147,10 @@ class JournalBootstrap:
         await change_journal(self._catalog, table, partial(with_voters, voters=tuple(voters)))
 
     async def _is_occupied(self, table: Table) -> bool:
-        """Return whether the table has items. Each partition answers only once it refuses direct writes for good."""
+        """Return whether the table has items, by sending each partition an `Evaluate` without writes.
+
+        A partition answers only once it refuses writes that bypass the journal, so an empty table stays empty.
+        """
         executor = self._context.executor
 
         async def has_items(partition: Partition) -> bool:
@@ -173,10 +177,12 @@ class JournalBootstrap:
         have lacked it for the timeout. The survivor drops `ended_journal` once there is no witness left to read it, or
         after the timeout. `waiting_since` has the previous round's timers.
         """
+        # Here and below, `table.id` is nonzero in the survivor and 0 in a witness.
         journal = table.ended_journal if table.id else table.journal
-        if journal is None or journal.failure:
+        if journal is None or journal.failure:  # one that could not be created stays, as the record of the reason
             return
         lacking = {region for region, journals in remote.items() if journal.id not in journals}
+        # The survivor's timer always runs; a witness's only while all other regions lack the journal.
         if table.id or lacking >= {*journal.regions} - {self._region}:
             self._waiting_since[journal.id] = waiting_since.get(journal.id, self._time.now())
         has_timed_out = self._time.now() - self._waiting_since.get(journal.id, float("inf")) >= CLEANUP_TIMEOUT_S

@@ -1,4 +1,7 @@
-"""The dependencies that the replicator passes to every part of a strong table's journal."""
+"""The dependencies that the replicator passes to every part of a journal.
+
+A journal is the Raft log through which three regions order the writes of a strongly consistent global table.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +31,7 @@ class JournalContext:
     @cached_property
     def rows(self) -> InternalRows:
         """The region's internal table that stores its copies of all journals, and the row that elects their owner."""
+        # JOURNALS names the table, and is also the value of the partition key "group" that all its rows share.
         return InternalRows(self, JOURNALS, "group", JOURNALS)
 
     def new_id(self) -> int:

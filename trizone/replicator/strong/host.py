@@ -66,6 +66,7 @@ class JournalHost:
         journals = frozenset(catalog.journals())
         if journals and (self._running is None or self._running.done()):
             self._running = self._tasks.restarting("journals", self._run)
+        # A sweep deletes leftover copies. One is needed after the start, and whenever a known journal has disappeared.
         if self._journals_since_sweep is not None and self._journals_since_sweep <= journals:
             self._journals_since_sweep = journals
         elif self._sweeping is None or self._sweeping.done():
@@ -146,7 +147,7 @@ class _OwnerTerm:
     async def stop(self) -> None:
         try:
             await self._tasks.stop()
-            await asyncio.sleep(0)  # the last answers leave
+            await asyncio.sleep(0)  # let the streams send the last answers before they close
         finally:
             for stream in list(self._streams):
                 stream.close()
@@ -182,7 +183,7 @@ class _OwnerTerm:
             elif request.journal in self.journals:
                 self._start(call)
             else:
-                if not self._awaiting_catalog:
+                if not self._awaiting_catalog:  # the first waiting call starts one refresh for all
                     self._tasks.restarting("journal_lookup", self._refresh_and_start)
                 self._awaiting_catalog.append(call)
 

@@ -5,7 +5,8 @@ The journal is the Raft log through which three regions order a strong table's w
 claims the region's stored copy, it starts a new *generation*, an `OpenJournal`, which any failure closes.
 
 A journal ends when an entry *dissolves* it and names the *survivor*, the region that keeps the table, or when an
-operator forces this region to go on alone.
+operator forces this region to go on alone. The state ENDING asks this region to submit that entry, and FORCED records
+the operator's order. `journal.voters` is empty until all three regions have created their copies.
 """
 
 from __future__ import annotations
@@ -48,7 +49,10 @@ _log = logging.getLogger(__name__)
 
 
 def catalog_status(table: Table, *, standby: bool) -> regions_pb2.JournalStatus:
-    """Return the part of a journal's status that the catalog knows. A witness's name loses its suffix `/<id>`."""
+    """Return the part of a journal's status that the catalog knows.
+
+    A witness, a region that votes but has no items, names its record `<table>/<journal id>`. The suffix is removed.
+    """
     journal, name = table.journal, table.name.partition("/")[0]
     assert journal is not None
     return regions_pb2.JournalStatus(
@@ -115,7 +119,7 @@ class OpenJournal:
 
     async def _apply(self) -> None:
         self.survivor = await self.applier.run()
-        self.writer.void()
+        self.writer.void()  # nothing after the end is applied, so the writes under way have certainly failed
 
 
 class OwnedJournal:
@@ -128,7 +132,8 @@ class OwnedJournal:
         self._calls: list[StrongCall] = []  # routers' calls; `tick` drops the answered ones
         self._error, self._is_lost = "", False  # lost: the copy is missing, or is not the recorded voter's
         self._leader_seen_at = self._trimmed_at = context.clock.boottime()
-        # The end of the log at `_trimmed_at`. Once the log is trimmed past it, both are set anew.
+        # The end of the log at the time `_trimmed_at`. Once the log is trimmed past it, both are set anew. Only what
+        # all regions have applied is trimmed, so an old `_trimmed_at` means that a region is not applying.
         self._last_position_then = 0
         self._changed = asyncio.Event()  # wakes `_serve` to look for an error or the journal's end
 
@@ -169,7 +174,7 @@ class OwnedJournal:
     def receive(self, message: regions_pb2.JournalMessage) -> None:
         """Handle a message from another region."""
         self._call_open(lambda opened: opened.voter.receive(message))
-        if self.open is not None and self.open.voter.leader:  # a region that is back serves before its next beat
+        if self.open is not None and self.open.voter.leader:  # end a CUT_OFF refusal without waiting for a tick
             self._leader_seen_at = self._context.clock.boottime()
 
     def tick(self) -> None:
@@ -266,6 +271,7 @@ class OwnedJournal:
         await change_journal(context.catalog, self.table, partial(detached, now_ms=entry_time_ms(context.clock)))
 
     def _tick_open(self, now: float, opened: OpenJournal) -> None:
+        """Tick the voter, note whether there is a leader and trimming advances, and run the writer's timers."""
         opened.voter.tick()
         core = opened.voter.core
         if opened.voter.leader:

@@ -1,7 +1,11 @@
 """Queues a journal voter's writes and flushes them to its region's copy of the journal, one batch at a time.
 
-This is the write-ahead log between `JournalVoter`, which must not wait, and `JournalStore`. Each flush also saves the
-epoch and vote, and deletes entries that all regions have applied.
+A journal is the Raft log of a strongly consistent global table. This is the write-ahead log between `JournalVoter`,
+which must not wait, and `JournalStore`. Each flush also deletes entries that all regions have applied, and rewrites the
+*head*: the copy's metadata, with its first and last position, epoch (Raft's term) and vote.
+
+A full disk refuses writes unless they are marked `adds_no_items`. The log uses that mark for a limited amount of items
+too, and counts their bytes in the head's *overdraft*. The first flush that finds room again resets it to 0.
 """
 
 from __future__ import annotations
@@ -24,7 +28,7 @@ FLUSH_BYTES: Final = 2 << 20
 FLUSH_ENTRIES: Final = 100
 OVERDRAFT_BYTES_MAX: Final = 32 << 20
 """How many bytes of items are still flushed to a full disk. Entries that were already under way would otherwise block
-the barriers and deletes behind them.
+the entries of consistent reads and deletes behind them.
 """
 
 
@@ -88,7 +92,8 @@ class JournalLog:
             await self._flush_needed.wait()
             self._flush_needed.clear()
             callbacks, self._flush_callbacks, self._is_flushing = self._flush_callbacks, [], True
-            # Entries queued later may replace these. They come with a later epoch, so the callbacks' replies are stale.
+            # Flush as many entries as are queued now, then call the callbacks, which send acknowledgements. Meanwhile
+            # `add` may replace some entries. That is safe: only a later epoch does so, which makes those replies stale.
             remaining = len(self._queued)
             while True:
                 entries = self._next_entries()
@@ -125,6 +130,7 @@ class JournalLog:
             shape.cut(entries[0].position)
             shape.append(entries)
             shape.forget(shape.last_position)  # keep no payloads in memory
+        # Delete a bounded number of entries, but more than are added, so that trimming catches up.
         first = head.first + min(self._trimmable, DELETES_MAX + len(entries))
         if first > head.first:
             on_trim(first)

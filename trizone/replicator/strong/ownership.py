@@ -3,8 +3,8 @@
 The owner keeps writing a new random token to one row of the internal table of journals, by compare-and-set. The other
 replicators stand by and poll the row, and take it over when the token stops changing.
 
-The election only keeps replicators from deposing each other over and over. Safety rests on the generation in each
-journal's head (`store.py`), so no clock matters here.
+The election only keeps replicators from deposing each other over and over. Two owners at once are safe, because each
+journal has a fencing token that lets only the latest one write (`store.py`). So no clock matters here.
 """
 
 from __future__ import annotations
@@ -17,7 +17,10 @@ from trizone.replicator.strong.context import JournalContext
 
 RENEW_INTERVAL_S: Final = 0.5
 UNCHANGED_READS: Final = 5
-"""A standby takes over after it has read the same row this often. It cannot read while the holder cannot write."""
+"""A standby takes over after it has read the same row this often.
+
+Reads are counted instead of seconds, so an outage of the table, which also stops the renewals, causes no takeover.
+"""
 _ROW: Final = "owner"
 
 
@@ -40,9 +43,10 @@ class JournalOwnership:
             row: Any = await self._context.rows.get(_ROW)
             token = row["token"]["S"] if row else ""
             last_token, unchanged_reads = token, unchanged_reads + 1 if token == last_token else 0
-            is_own = not row or token == self._token or (not self._has_read_row and row["holder"]["S"] == self._name)
+            # No other replicator holds the row: it is missing, or is this one's, perhaps from before a restart.
+            is_free = not row or token == self._token or (not self._has_read_row and row["holder"]["S"] == self._name)
             self._has_read_row = True
-            if (is_own or unchanged_reads >= UNCHANGED_READS) and await self._swap_token(token):
+            if (is_free or unchanged_reads >= UNCHANGED_READS) and await self._swap_token(token):
                 return
             await asyncio.sleep(RENEW_INTERVAL_S)
 
@@ -53,7 +57,9 @@ class JournalOwnership:
 
     async def _swap_token(self, token: str) -> bool:
         """Write a new token if the row is missing or still has `token`, and return whether it was written."""
+        # Remember the token first: if the write succeeds but its reply is lost, `acquire` still recognizes the row.
         self._token = f"{self._context.new_id():x}"
         unchanged = condition_of("attribute_not_exists(#t) OR #t = :t", {":t": {"S": token}}, {"#t": "token"})
         row: Any = {"holder": {"S": self._name}, "token": {"S": self._token}}
+        # `adds_no_items` lets the write through on a full disk.
         return await self._context.rows.write_all({_ROW: row}, unchanged, adds_no_items=True)

@@ -40,7 +40,7 @@ class JournalHead(msgspec.Struct, frozen=True):
     first: int = 1
     last: int = 0
     highest: int = 0  # no row lies beyond it; rows of a truncated log may lie beyond `last`
-    spans: tuple[tuple[int, int], ...] = ()  # as in `LogSummary`
+    spans: tuple[tuple[int, int], ...] = ()  # where each epoch begins in the log, as in `LogSummary`
     commit: int = 0  # the log is final up to this position
     applied: int = 0  # the table has the entries up to this position
     overdraft: int = 0  # the bytes of items taken since the disks became full
@@ -70,6 +70,7 @@ class JournalStore:
         """
         head = replace(head, flushes=self.head.flushes + 1)
         rows: dict[str, Item | None] = {_head_name(head.journal): _row_of(head)}
+        # A row whose value is None is deleted. The write's condition applies to the first row, the head.
         rows.update(dict.fromkeys(map(self._entry_name, range(self.head.first, head.first))))
         for entry in entries:
             rows[self._entry_name(entry.position)] = {
@@ -88,8 +89,8 @@ class JournalStore:
         """
         rows: list[Any] = await self._rows.page(self._entry_name(first), self._entry_name(last), max_bytes)
         if not rows or rows[0]["name"]["S"] != self._entry_name(first):
-            raise _deposed_error()
-        if rows[-1]["name"]["S"] != self._entry_name(first + len(rows) - 1):
+            raise _deposed_error()  # a missing first entry is taken to have been trimmed by a later owner
+        if rows[-1]["name"]["S"] != self._entry_name(first + len(rows) - 1):  # the positions have a gap
             raise unavailable("A damaged store hides an entry of the journal")
         return [
             Entry(int(row["epoch"]["N"]), position, b64decode(row["payload"]["B"]), int(row["kind"]["N"]))
@@ -121,10 +122,10 @@ async def delete_orphans(context: JournalContext) -> None:
 
     A copy that was made at a newer catalog version than this process has seen is kept: its journal may just be new.
     """
-    heads = [_head_of(row) for row in await context.rows.last(1 << 30, _HEAD_PREFIX)]
-    at, journals = context.catalog.topology.at, context.catalog.journals()
+    heads = [_head_of(row) for row in await context.rows.last(1 << 30, _HEAD_PREFIX)]  # in effect without a limit
+    catalog_version, journals = context.catalog.topology.at, context.catalog.journals()
     for head in heads:
-        is_orphan = head.journal not in journals and head.made_at <= at
+        is_orphan = head.journal not in journals and head.made_at <= catalog_version
         if is_orphan and (store := await JournalStore.claim(context, head.journal)) is not None:
             await store.delete()
 

@@ -11,6 +11,9 @@ that asked, and other generations drop them.
 
 The core's leases are never used for reads, because a deposed owner keeps answering beats. They only keep elections from
 disturbing a live leader.
+
+In the core, `leading` is None unless this voter leads, `leader` is the leader's voter id or 0 if unknown, and `durable`
+is the position up to which this voter's log is flushed.
 """
 
 from __future__ import annotations
@@ -75,7 +78,7 @@ class _Follower:
 
     confirmed_at: float = NEVER  # when the leader sent the latest beat that it confirmed
     applied: int = 0
-    is_full: bool = False  # its disks
+    is_full: bool = False  # its disks refuse new items
     waiting_since: float = NEVER  # since when the leader has waited for its next acknowledgement
     # The last position and the size of each Append in flight.
     unacknowledged: deque[tuple[int, int]] = field(default_factory=deque)
@@ -109,7 +112,10 @@ class JournalVoter:
     def __init__(self, context: JournalContext, journal: Journal, log: JournalLog, host: VoterHost) -> None:
         head = log.store.head
         self.lacks_room = False
-        """Whether no majority could flush new items, which would then block the barriers and deletes behind them."""
+        """Whether full disks leave no majority that could flush new items.
+
+        Puts and updates are then refused, since their entries would block those of consistent reads and deletes.
+        """
         self._clock, self._journal, self._log, self._host = context.clock, journal, log, host
         self._generation = head.generation
         self._regions = dict(zip(journal.voters, journal.regions, strict=True))
@@ -163,7 +169,7 @@ class JournalVoter:
         elif not core.epoch and core.replica == self._journal.voters[0]:
             self._perform(core.elections.start_election(now))  # a new journal need not wait for a timeout
         elif (
-            core.election_deadline is None
+            core.election_deadline is None  # otherwise `core.tick` starts the election
             and now - max(self._contact.heard_at, core.followed_at) > self._election_timeout_s
         ):
             self._election_timeout_s = core.election_timeout()
@@ -172,6 +178,7 @@ class JournalVoter:
         if core.leading is not None:
             followers = self._contact.followers.values()
             self._log.trim_to = max(self._log.trim_to, min(self._log.applied, *(each.applied for each in followers)))
+            # For this region and each follower that answered recently: whether its disks are full.
             full = [self._log.is_full, *(each.is_full for each in followers if now - each.confirmed_at < TIMING.lease)]
             self.lacks_room = any(full) and full.count(False) < 2  # two of three are a majority
             self._beat(now)
@@ -219,7 +226,8 @@ class JournalVoter:
         if effects.apply:
             self._log.commit = effects.apply[-1].position
             self._host.committed(effects.apply)
-            self._perform(self.core.applied_to(effects.apply[-1].position))  # a slow table must not stop the leader
+            # Tell the core that they are applied before the table has them, so that a slow table cannot stop a leader.
+            self._perform(self.core.applied_to(effects.apply[-1].position))
         if effects.role_changed:
             deferred, self._deferred = self._deferred, {}
             for submission in deferred.values() if self.core.leading is not None else ():
@@ -236,7 +244,7 @@ class JournalVoter:
         self._perform(self.core.loaded(await self._log.store.read(first, last)))
 
     def _send_core(self, message: Message, generation: int) -> None:
-        """Encode and send a message of the core."""
+        """Encode and send a message of the core. The wire format has a partition id, which is 0 for journals."""
         match message:
             case Append():
                 self._send(message.to, regions_pb2.JournalMessage(append=convert.append_to_wire(message)))
@@ -278,7 +286,7 @@ class JournalVoter:
         unacknowledged = self._contact.followers[peer].unacknowledged
         while sum(size for _, size in unacknowledged) < UNACKNOWLEDGED_BYTES_MAX:
             if unacknowledged and self._host.is_congested(self._regions[peer]):
-                return  # the next acknowledgement goes on
+                return  # sending resumes with the next acknowledgement
             append = self.core.sending.append_for(peer, BATCH_BYTES if unacknowledged else SMALL_BATCH_BYTES)
             if append is None:
                 return
@@ -307,6 +315,7 @@ class JournalVoter:
         follower = self._contact.followers[reply.sender]
         if reply.epoch == self.core.epoch:
             follower.waiting_since = now
+            # Drop the Appends whose last position the follower has reached, or all after a rejection.
             while follower.unacknowledged and (not reply.accepted or follower.unacknowledged[0][0] <= reply.match):
                 follower.unacknowledged.popleft()
         self._perform(self.core.step(reply, now))
@@ -338,9 +347,11 @@ class JournalVoter:
         # Stalled: Appends in flight are overdue, or none is in flight and the voter does not follow this leader.
         if now - follower.waiting_since > RESEND_TIMEOUT_S if follower.unacknowledged else not reply.follows:
             follower.unacknowledged.clear()
-            self.core.sending.lane_broken(peer)
+            self.core.sending.lane_broken(peer)  # makes the core probe for the end of the follower's log
             self._replicate(peer)
-        if self.core.sending.has_waiting_peers:  # late rejections can suggest a snapshot, which journals do not have
+        # A late rejection can make the core wait for a follower to install a snapshot. Journals have no snapshots, so
+        # have it probe that follower again.
+        if self.core.sending.has_waiting_peers:
             self._perform(self.core.sending.probe_installing())
 
     # --- as a follower ---

@@ -123,7 +123,7 @@ class JournalWriter:
             if len(queue) == 1:
                 self._queue_for_evaluation(call)
         else:
-            if not self._barriers:  # they share the next one, never one that is under way
+            if not self._barriers:  # these share one new submission; one already sent could miss a recent write
                 asyncio.get_running_loop().call_soon(self._submit_barrier)
             self._barriers.append(call)
 
@@ -150,7 +150,11 @@ class JournalWriter:
             submission.is_committed = True
 
     def applied(self, entry: regions_pb2.JournalEntry) -> None:
-        """Finish or restart the calls of an entry that was applied. Only a submission's first entry counts."""
+        """Finish or restart the calls of an entry that was applied.
+
+        A submission that was resent may become several entries, of which only the first counts. The entry lists the
+        rows that were left out, by index: in `lost` if another region wrote the item, and in `expired` otherwise.
+        """
         if (submission := self._pop_submission(entry.id)) is None:
             return
         lost, refused = set(entry.lost), {*entry.lost, *entry.expired}
@@ -167,7 +171,7 @@ class JournalWriter:
                 self._queue_for_evaluation(call)
         for call in submission.barrier_waiters:
             call.passed_barrier = True
-            if call.key:
+            if call.key:  # a write that changed nothing: evaluate it again, now that the table is current
                 self._queue_for_evaluation(call)
             else:
                 call.end(_BARRIER_PASSED)
@@ -175,14 +179,14 @@ class JournalWriter:
     def drop_ended(self) -> None:
         """Forget the calls that have been given up, and the submissions that nobody waits for."""
         for key, queue in self._by_key.items():
-            if len(queue) > 1:
+            if len(queue) > 1:  # the first call is under way and must stay, since `_finish` pops it
                 self._by_key[key] = deque(call for index, call in enumerate(queue) if call.answer or not index)
         for id_, submission in list(self._submitted.items()):
             calls = submission.writes + submission.barrier_waiters
             if calls and not any(call.answer for call in calls):
                 self._pop_submission(id_)
                 for call in calls:
-                    self._finish(call, _BARRIER_PASSED)
+                    self._finish(call, _BARRIER_PASSED)  # already answered: this only starts the item's next write
 
     def void(self) -> None:
         """Note that the journal has ended, so that calls under way fail as certainly not written."""
@@ -263,6 +267,7 @@ class JournalWriter:
         self._send(submission)
 
     def _new_submission(self, base: int) -> _Submission:
+        """Return an empty submission. `base` matters only for rows, so callers that add none pass 0."""
         context = self._context
         return _Submission(regions_pb2.JournalEntry(id=context.new_id(), region=context.settings.region, base=base))
 
@@ -303,7 +308,10 @@ def _evaluation(table: Table, group: list[StrongCall]) -> Call:
 
 
 def _evaluation_failure(result: storage_pb2.Reply | ApiError) -> storage_pb2.ActionResult:
-    """Return the result of a write whose evaluation failed. An evaluation stores nothing, so its outcome is known."""
+    """Return the result of a write whose evaluation failed.
+
+    An evaluation stores nothing, so the error's warning that the write may have happened is removed.
+    """
     if not isinstance(result, ApiError):
         return storage_pb2.ActionResult(failure=result.failure)
     return failed_action(
