@@ -1,6 +1,11 @@
 """The archive as a reader of change rows. The archiver pulls them and confirms what is durable.
 
-No write waits for it. A leader gives up its backlog before that fills a disk, and the archiver then finds a gap.
+The *archiver* is the process that writes backups. A *change row* records one write, and stays in the partition's store
+until every *reader*, a named log position, has passed it. The archiver's requests come to `ArchiveFeeds.handle`, and
+`reader_loop.py` calls `ArchiveFeed.send` and logs `confirmed` as the reader's position.
+
+No write waits for the archive. A leader gives up its *backlog*, the unconfirmed rows, before that fills a disk, and the
+archiver then finds a gap. `readers.span.end` is the position at which a split *sealed* (closed) the partition, or 0.
 """
 
 from __future__ import annotations
@@ -42,7 +47,7 @@ class ArchiveFeeds:
     def __init__(self, parts: NodeParts, loop: ReaderLoop, share: TimeShare, is_busy: Callable[[], bool]) -> None:
         self.loop = loop
         self.clock = parts.clock
-        self.backlogs: dict[Feed, int] = {}
+        self.backlogs: dict[Feed, int] = {}  # the bytes of each stalled feed
         self._settings = parts.settings
         self._space = parts.space
         self._short_nodes = parts.peers.short_nodes
@@ -51,7 +56,12 @@ class ArchiveFeeds:
         loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, responder: Responder) -> None:
-        """Answer under the lease, so that the reply covers every acknowledged write. Raises CorruptItem."""
+        """Answer under the lease, so that the reply covers every acknowledged write. Raises CorruptItem.
+
+        A request asks for a slice of items, a step of verification, a slice of changes, or just the applied position.
+        A damaged store can hide items, so it is verified after they are read. Until then, `unverified_copies` keeps a
+        compaction from replacing the file.
+        """
         feed = self.loop.feed(hosted, ARCHIVE_READER) if hosted.may_read() else None
         if not isinstance(feed, ArchiveFeed):
             responder.refuse(hosted.not_serving())
@@ -78,7 +88,10 @@ class ArchiveFeeds:
         )
 
     def must_give_up(self, feed: Feed) -> bool:
-        """Over the node's limit, the largest backlog goes first. When space runs low, all but tiny ones go."""
+        """Return whether this feed must give up its backlog.
+
+        Over the node's limit, the largest goes first. When a replica's disk runs low, all but tiny ones go.
+        """
         size, sizes = self.backlogs[feed], self.backlogs.values()
         room = self._space.free - self._settings.disk_reserve_bytes
         if size >= MEASURED_BYTES and (sum(sizes) > room or self._short_nodes & set(feed.hosted.nodes.values())):
@@ -92,7 +105,7 @@ class ArchiveFeed(Feed):
     def __init__(self, feeds: ArchiveFeeds, hosted: HostedReplica, reader: Reader) -> None:
         super().__init__(hosted, reader)
         self.verification: Verification | None = None
-        """It began after the archiver's last read of items."""
+        """The running check of the store, if any. It began after the archiver's last read of items."""
         self._feeds = feeds
         self._confirmed = reader.position
         self._served = -1  # the position of the last reply
@@ -107,7 +120,8 @@ class ArchiveFeed(Feed):
     def read(self, request: storage_pb2.ArchiveRead) -> storage_pb2.ArchiveRows:
         """Take the archiver's confirmation, and return its next changes."""
         applied = self.hosted.partition.applied
-        has_lost_entries = applied.epoch - request.epoch > AHEAD // 2  # an unsafe recovery reuses positions
+        # Recovery from a lost majority reuses log positions. It shows as a jump of the epoch (Raft term) by `AHEAD`.
+        has_lost_entries = applied.epoch - request.epoch > AHEAD // 2
         is_gap = request.after < self.reader.position or has_lost_entries
         if not (is_gap or request.after == self._served or self._continues(request)):
             return storage_pb2.ArchiveRows(gap=True, diverged=True)
@@ -121,18 +135,23 @@ class ArchiveFeed(Feed):
         return rows
 
     def _confirmable(self, position: int) -> int:
-        """Only FOREVER releases a sealed partition. A cursor can reach the seal before it knows the children."""
+        """Return how much of the archiver's confirmation of `position` counts.
+
+        Confirming a seal lets the partition be dropped, but the archiver can reach the seal before it knows the child
+        partitions. So only the special position FOREVER confirms it.
+        """
         partition = self.hosted.partition
         if (seal := partition.readers.span.end) and position != FOREVER:
             return min(position, seal - 1)
         return min(position, partition.applied.position)
 
     def _continues(self, cursor: storage_pb2.ArchiveRead) -> bool:
+        """Return whether the archiver's position belongs to this log, and not to another copy of the cluster."""
         is_ahead = cursor.after > self.hosted.partition.applied.position
         return not is_ahead and continues(self.hosted.store, cursor, self.reader.position)
 
     def send(self) -> None:
-        """Give up the backlog if it has grown too large."""
+        """Give up the backlog if it has grown too large. This sends nothing, because the archiver pulls."""
         hosted, feeds = self.hosted, self._feeds
         applied, now = hosted.partition.applied.position, feeds.clock.boottime()
         position, since = self._awaited
@@ -164,7 +183,7 @@ class ArchiveFeed(Feed):
                     break
                 last, size = position, size + len(row)
         self._feeds.backlogs[self] = total + size
-        if measured and measured[-1][1] < MEASURED_BYTES:
+        if measured and measured[-1][1] < MEASURED_BYTES:  # merge with a small last slice, to keep the list short
             size += measured.pop()[1]
         measured.append((last, size))
 

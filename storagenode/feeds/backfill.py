@@ -1,4 +1,11 @@
-"""Runs a reader's backfill so that a damaged store cannot leave items out of it."""
+"""Runs a reader's backfill so that a damaged store cannot leave items out of it.
+
+A *backfill* sends a partition's existing items to a new global index or region. The leader logs TOUCH entries, each of
+which names some keys, and the destination's `Feed` then sends those items. `Fill` is the progress that the log records:
+`through` is the key after which a new leader resumes, and `position` that of the last TOUCH entry.
+
+`reader_loop.py` calls `step` repeatedly on the leader, and proposes each entry that it returns.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +31,8 @@ class Backfill:
         self.through = fill.through
         """The last key that was sent."""
         self._feed = feed
-        self._items = 0
-        self._round_end: TouchCommand | None = None
+        self._items = 0  # sent in this round
+        self._round_end: TouchCommand | None = None  # the round's last touch, once all of its keys are listed
         self._verification: Verification | None = None
 
     @property
@@ -34,24 +41,28 @@ class Backfill:
         return self._verification is not None
 
     def step(self, fill: Fill, verified_rows: int) -> bytes | None:
-        """Return the next TOUCH entry if one is due, or verify so many rows. Raises CorruptItem, StoreBroken.
+        """Return the next TOUCH entry if one is due, or verify `verified_rows` rows. Raises CorruptItem, StoreBroken.
 
         The previous entry must be applied.
         """
         if self._round_end is None:
             if (entry := self._feed.fill_step(fill._replace(through=self.through))) is None:
                 return None
-            self._feed.hosted.unverified_copies.add(self)
+            self._feed.hosted.unverified_copies.add(self)  # no compaction may replace the file before it is verified
             touch = decode_touch(entry)
             self.through, self._items = touch.through, self._items + len(touch.keys)
             if touch.done or self._items >= max(ROUND_ITEMS_MIN, self._feed.hosted.partition.applied.items / ROUNDS):
                 self._round_end = touch
-            if touch.keys:
+            if touch.keys:  # log them with the old `through`, since this progress is not verified yet
                 return encode_touch(touch.index, touch.keys, fill.through, done=False)
         return self._end_round(fill, verified_rows)
 
     def _end_round(self, fill: Fill, verified_rows: int) -> bytes | None:
-        """Entries name only keys, so the store is read until the destination has confirmed them."""
+        """Take a step of verification. Once it has passed, return the entry that records the round's progress.
+
+        It begins only when the destination has confirmed the round: entries name only keys, so until then the feed
+        still reads items from the store.
+        """
         if self._round_end is None or self._feed.confirmed < fill.position:
             return None
         self._verification = self._verification or Verification(self._feed.hosted.store)

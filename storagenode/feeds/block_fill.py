@@ -1,5 +1,13 @@
 """Backfills a global index from one large partition with sorted blocks, instead of with touches.
 
+A *backfill* sends a partition's existing items to a new index. Normally it logs *touches*, TOUCH entries whose keys are
+then sent like changes. A *block* is a sorted batch of index rows that goes straight to the index. A late block could
+overwrite a newer change, so it carries a number, its *fence*, and the index refuses blocks below the highest fence.
+
+The index's feed (`propagation.py`) owns a `BlockFill` on the leader, and starts it through `takes_over`. `Fill` is the
+logged progress: the last verified key (`through`), the last TOUCH entry's `position`, and whether that entry opened a
+round (`is_loading`).
+
 It works in *rounds*, each of which covers the next part of the items:
 
 1. It stops reading changes, and logs a TOUCH entry that opens the round. The entry's position gives the round's fence.
@@ -55,7 +63,7 @@ HELD_ENTRIES_MAX = 100_000
 READ_ROWS, READ_BYTES = 192, 512 << 10
 """The bounds of one step of reading."""
 ROUNDS_AT_ONCE: Final = 3
-"""Of a node. Each has a sorter's memory."""
+"""The most rounds that a node runs at once. Each takes a sorter's memory."""
 PAUSE_MIN_S, PAUSE_MAX_S = 0.1, 5.0
 POLL_INTERVAL_S: Final = 0.005
 
@@ -158,7 +166,7 @@ class BlockFill:
             while not is_done and self._items_left > 0:
                 if await self._await_held_changes():
                     is_done = await self._next_round(fill.through)
-                elif self.through != fill.through:
+                elif self.through != fill.through:  # the index lags: end the stage, if it has any progress to log
                     break
             await self._verify()
         finally:
@@ -198,11 +206,12 @@ class BlockFill:
     async def _load(self, opened_at: int) -> bool:
         """Send the index rows of the round's items, which follow `through`. Return whether no item is left."""
         hosted, steps = self._hosted, JobSteps(self._shared.share)
-        loader = self._loader(2 * opened_at)
+        loader = self._loader(2 * opened_at)  # doubled, so that `_close_round` has a fence below the next round's
         after, is_done = self.through, False
-        hosted.unverified_copies.add(self)
+        hosted.unverified_copies.add(self)  # keeps a compaction from replacing the file before `_verify` has seen it
 
         def has_more() -> bool:
+            """Return whether the round goes on. It reads at least once, however many changes it holds up."""
             held = hosted.partition.applied.position - opened_at
             return not is_done and self._items_left > 0 and (held < HELD_ENTRIES_MAX or self.through == after)
 
@@ -274,7 +283,7 @@ class BlockFill:
         return self._hosted.partition.readers.fills[self._index_table]
 
     def _is_encrypted(self) -> bool:
-        """The table counts as soon as it has keys, while its store may still wait to be rewritten."""
+        """Return whether to encrypt the sorter's files: once the table has keys, even if its store is still plain."""
         schema = self._hosted.partition.schema
         return schema is None or schema.encryption is not None
 

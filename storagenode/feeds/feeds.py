@@ -1,4 +1,9 @@
-"""Assembles the reader loop and its consumers."""
+"""Assembles the reader loop and its consumers.
+
+A *change row* holds an item before and after a write. On each partition that this node leads, the reader loop passes
+those rows to *consumers*: global indexes, other regions and streams. The first two register with the loop in their
+constructors. Clients pull a stream themselves, so its consumer only trims old rows.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +27,10 @@ from trizone.storagenode.state.changes.readers import STREAM
 
 
 class Feeds:
-    """Everything on a node that follows change rows. `report` asks for an early report to auto-admin."""
+    """Everything on a node that follows change rows. `report` asks for an early report to auto-admin.
+
+    Backfills of new indexes keep to `share` of the node's time, and sort their rows in the files of `scratch`.
+    """
 
     def __init__(
         self,

@@ -1,5 +1,9 @@
 """Orders the rows that one partition's leader sends to one global index, and tracks its progress. Pure.
 
+A *change row* holds an item before and after a write, and its *position* is that write's place in the partition's log.
+`propagation.py` queues work with `change` and `touch`, advances `read_to`, sends the `batches`, and reports each one as
+`taken` or `failed`.
+
 These rules ensure that a leader change neither loses nor duplicates a row:
 
 - Change rows are read and sent in position order, with one request in flight per index partition. A partition that has
@@ -176,6 +180,7 @@ class IndexFeed:
             self._put(entry, header.stamp, header.flags, position, 0, route)
 
     def _entry(self, key: bytes, image: Image | None) -> IndexEntry | None:
+        """Return the item's entry in the index, or None if there is no item or the index does not include it."""
         return None if image is None else self._projection.entry(key, *image)
 
     def _put(
@@ -235,7 +240,7 @@ class IndexFeed:
         return destination.sent
 
     def taken(self, batch: FedBatch) -> None:
-        """The partition has durably accepted this batch."""
+        """Record that the index partition has durably accepted this batch."""
         destination = self._destinations[batch.destination]
         assert destination.sent is batch
         destination.sent = None
@@ -248,6 +253,7 @@ class IndexFeed:
         destination = self._destinations[batch.destination]
         assert destination.sent is batch
         destination.sent = None
+        # Rows return to the front of the queue, except those for which a newer row of the same key waits.
         again = {row.key: row for row in batch.rows if row.key not in destination.waiting}
         for row in batch.rows:
             if row.key not in again:

@@ -1,4 +1,9 @@
-"""Routers' requests that wait until a global index has a partition's writes."""
+"""Routers' requests that wait until a global index has a partition's writes.
+
+Global indexes are updated asynchronously, so a router may ask for such a wait before it reads one. The table
+partition's leader (`propagation.py`) calls `add` for each request, and `check` whenever delivery may have advanced. A
+*position* is an index into the partition's log.
+"""
 
 from __future__ import annotations
 
@@ -33,5 +38,6 @@ class IndexWaits:
                 self._reply(responder, 0)
 
     def _reply(self, responder: Responder, lacks: int) -> None:
+        """End a wait. `lacks` is the awaited position after a timeout, or 0 if the index has caught up."""
         self._waits.pop(responder).timer.cancel()
         responder.statistics(storage_pb2.StatisticsReply(index_lacks=lacks))

@@ -1,5 +1,9 @@
 """Finds out when a reader has finished a sealed parent, so that it may start on the child.
 
+A *reader* delivers a partition's changes to one destination, such as a global index, and its *checkpoint* is the log
+position that it has reached. A split *seals* (closes) the parent partition, and the child's log continues from that
+position, `span.start`. To keep each item's changes in order, `reader_loop.py` polls `is_over` before it reads a child.
+
 The parent's replicas may be on other nodes by then, so the child's leader asks for the parent's checkpoint. The parent
 waits for its own parent in the same way.
 """
@@ -41,7 +45,8 @@ class ParentWait:
         topology, hosted = self._requests.topology, self._feed.hosted
         table, parent = topology.table(hosted.table_id), topology.partition(self._span.parent)
         if parent is None or parent.state is PartitionState.DROPPED:
-            # Only a drained parent is dropped. A catalog that lacks the child too is merely out of date.
+            # A parent is dropped only after all readers have finished it.
+            # But a catalog that lacks the child too is merely out of date.
             return topology.partition(hosted.partition_id) is not None
         if table is not None:
             self._asking = True

@@ -45,7 +45,10 @@ FILL_WAITING_ROWS_MAX = 1_000
 CHECKPOINT_ITEMS = 32
 """Checkpoints are this frequent because a follower need not store a change that it applies with its checkpoint."""
 DEFERRED_BYTES_MAX = 64 << 10
-"""A lazy partition of up to this size feeds only the indexes that are read. So little is quick to send on demand."""
+"""A lazy partition of up to this size feeds only the indexes that are read. So little is quick to send on demand.
+
+Lazy partitions exist only in single-process test clusters, and have no followers yet.
+"""
 
 
 class IndexLag(NamedTuple):

@@ -1,4 +1,12 @@
-"""Another region as a reader of change rows. A replicator pulls the changes with long polls and confirms them."""
+"""Another region as a reader of change rows. A replicator pulls the changes with long polls and confirms them.
+
+A *replicator* is the process that sends a global table's writes to other regions. A *change row* records one write, and
+stays until every *reader*, a named log position, has passed it. A new region also gets a *backfill* of the existing
+items, and is then `filled`. A region that is *cut off* loses its undelivered changes.
+
+`regions.py` passes each request to `poll`. Then `reader_loop.py` calls `wants`, `take`, `fill_step` and `send`, which
+build the reply and send it.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +41,8 @@ class _LongPoll:
 
     responder: Responder
     wait_ms: int
-    expects_active: bool
-    found: reads.Slice
+    expects_active: bool  # the replicator does not know of a split of this partition
+    found: reads.Slice  # the `rows`, the position up to which they reach (`next`), and whether `more` follow
     timer: asyncio.TimerHandle | None = None
 
 
@@ -44,9 +52,9 @@ class RegionFeed(Feed):
     def __init__(self, clock: Clock, hosted: HostedReplica, reader: Reader) -> None:
         super().__init__(hosted, reader)
         self._clock = clock
-        self._number = int(reader.id)
+        self._number = int(reader.id)  # of the region
         self._confirmed = reader.position
-        self._replicator, self._held_until = 0, 0.0
+        self._replicator, self._held_until = 0, 0.0  # whose turn it is (`request.reader`; 0: nobody's), until when
         self._poll: _LongPoll | None = None
         self._is_overdue = False
         self._retained_until = 0.0  # on the boot clock
@@ -67,12 +75,12 @@ class RegionFeed(Feed):
             responder.changes(storage_pb2.ChangesReply(busy=True, next=request.after, filled=self.filled))
             return
         self._replicator, self._held_until = request.reader, now + HOLD_SECONDS
-        self._answer()
+        self._answer()  # ends the previous poll, if it still waits
         nothing = reads.Slice([], max(request.after, self.reader.position), False)
         self._poll = _LongPoll(responder, min(request.wait_ms, WAIT_MS_MAX), request.expect_active, nothing)
 
     def wants(self) -> int | None:
-        """Reads only while a replicator waits."""
+        """Return the position after which to read changes, or None while no replicator waits."""
         return None if self._poll is None else self._poll.found.next
 
     def take(self, changes: ChangeSlice) -> None:
@@ -81,7 +89,7 @@ class RegionFeed(Feed):
         self._poll.found = reads.rows_for(self.hosted.store, self._table, self._number, changes)
 
     def fill_step(self, fill: Fill) -> bytes | None:
-        """Backfills only once the region has caught up."""
+        """Return the backfill's next log entry, or None until a waiting replicator has read all earlier changes."""
         poll = self._poll
         if poll is None or poll.found.rows or poll.found.more or poll.found.next < fill.position:
             return None
@@ -92,7 +100,7 @@ class RegionFeed(Feed):
         poll = self._poll
         if poll is None:
             return
-        end = self.hosted.partition.readers.span.end
+        end = self.hosted.partition.readers.span.end  # the position at which the partition split, or 0
         # The children wait until the replicator has learned of the split and confirmed the parent's end.
         announces_end = end and (poll.expects_active or self.confirmed < end <= poll.found.next)
         if poll.found.rows or poll.found.more or not poll.wait_ms or announces_end:
@@ -101,7 +109,7 @@ class RegionFeed(Feed):
             poll.timer = asyncio.get_running_loop().call_later(poll.wait_ms / 1000, self._answer)
 
     def expire(self, before_ms: int) -> bytes | None:
-        """Cuts the region off if its backlog is older than the retention in two checks in a row.
+        """Return the entry that cuts the region off, if its backlog is older than the retention in two checks in a row.
 
         A jump of the calendar makes even the changes under way look old, and the region may refuse them. So the
         retention that an earlier check found left must also pass on the boot clock.
@@ -109,7 +117,7 @@ class RegionFeed(Feed):
         now_ms = int(self._clock.wall() * 1000)
         oldest_ms = reads.oldest_change_ms(self.hosted.store, self.reader.position, now_ms)
         was_overdue = self._is_overdue
-        self._is_overdue = 0 < oldest_ms < before_ms
+        self._is_overdue = 0 < oldest_ms < before_ms  # 0: no change waits
         if not self._is_overdue:
             left_ms = min(oldest_ms or now_ms, now_ms) - before_ms
             self._retained_until = self._clock.boottime() + left_ms / 1000

@@ -1,4 +1,12 @@
-"""Answers replicators on the partitions that this node leads: changes, progress, tombstones and comparisons."""
+"""Answers replicators on the partitions that this node leads: changes, progress, tombstones and comparisons.
+
+A *replicator* is the process that sends a global table's writes to other regions. Requests name a region by its
+`number`. The read path passes them to `Regions.handle`.
+
+Conflicts between regions are decided by *stamps*, the timestamps of writes. A deleted item leaves a *tombstone* with
+its stamp, so that an older write cannot bring it back. The replicator has tombstones dropped once no such write can
+arrive. A region is *cut off* if it fell so far behind that its changes were given up. An *epoch* is a Raft term.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +55,7 @@ class Regions:
         loop.register(REGION, Consumer(partial(RegionFeed, clock), CHECKPOINT_SECONDS, retention=retention))
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
-        """Answer a request of `REGION_KINDS`. Raises CorruptItem."""
+        """Answer a replicator's request, under the leader's lease. Raises CorruptItem."""
         if not hosted.serving or not hosted.replica.may_read(self._clock.boottime()):
             responder.refuse(hosted.not_serving())
             return
@@ -86,6 +94,12 @@ class Regions:
             responder.refuse(hosted.not_serving())
 
     def _state(self, hosted: HostedReplica, request: storage_pb2.ReadRegion) -> storage_pb2.RegionReply:
+        """Return a region's progress, and raise the partition's clock to `request.settle_ms` unless that is 0.
+
+        A CLOCK entry does so, and ensures that all later writes are stamped above that time. None is proposed if a
+        split has closed the partition (`span.end`), if the zones have not agreed on the time, or while one is in
+        flight.
+        """
         led, partition = self._of(hosted), hosted.partition
         now_ms = int(self._clock.wall() * 1000)
         stamp = make_stamp(min(request.settle_ms, now_ms), 0)
@@ -96,9 +110,14 @@ class Regions:
         return reads.state_of(hosted.store, partition.readers, request.number, request.taken)
 
     def _drop_tombstones(self, hosted: HostedReplica, request: storage_pb2.DropTombstones) -> storage_pb2.WriteReply:
+        """Scan the next slice of tombstones, and propose to delete those up to `request.stamp`.
+
+        *Orphans* come from removed regions, and go only on request. Otherwise the origin must be a present region, or
+        this one: `OWN`, or `RETURNED` for its writes that it recovered from another.
+        """
         led, table = self._of(hosted), hosted.partition.applied_schema
         assert table is not None
-        numbers = None
+        numbers = None  # any origin
         if not request.orphans:
             present = {replica.number for replica in receiving_regions(table)}
             numbers = frozenset({OWN, RETURNED} | present)
@@ -107,6 +126,7 @@ class Regions:
         )
         if found:
             clock, highest = hosted.partition.items.clock, max(tombstone.stamp for tombstone in found)
+            # The clock's floor remembers the highest deleted stamp. Its entry is proposed together with the deletion.
             if highest > clock.floor and (clock.has_stamps_ahead or self._topology().enabled(Feature.AGREED_TIME)):
                 hosted.payloads.append(clock.raise_floor(highest))
             hosted.propose(encode_tombstones(found))

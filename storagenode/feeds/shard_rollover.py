@@ -1,4 +1,9 @@
-"""Closes stream shards when they are old, whether or not they have records, and removes those that have expired."""
+"""Closes stream shards when they are old, whether or not they have records, and removes those that have expired.
+
+A partition's DynamoDB stream is a chain of *shards*, each of which covers the log positions between its `first` and its
+`end`. A *rollover* is a log entry that closes the open shard and opens its child. A shard's name (`shard.shard`) is the
+time at which it opened, in milliseconds, except that a stream's first shard is named 0 (`FIRST`).
+"""
 
 from __future__ import annotations
 
@@ -77,7 +82,9 @@ class ShardRollover:
 def due(
     store: Store, stream: TableStream, known: StreamRange, now: float, lifetime: float, retention: float
 ) -> ShardsCommand | None:
-    """What to propose for a stream at `now`, if anything. Raises CorruptItem.
+    """Return the command that rolls a stream over or removes its expired shards, if one is due. Raises CorruptItem.
+
+    `known` has the stream's log positions: records up to `trimmed` are gone, and `end` is 0 until the stream ends.
 
     Shards' names must rise, so after a wrong clock they lie in the future. Such shards age by their records instead.
     """
@@ -85,6 +92,7 @@ def due(
     opened_ms, oldest_ms = newest or stream.enabled_ms, int(max(-1, now_ms - lifetime * 1000))
     is_old = opened_ms < oldest_ms
     if is_future(opened_ms, now_ms) and (current := find_shard(store, stream.label, known, newest)):
+        # It is old if one of its records is already trimmed, or was written before `oldest_ms`.
         low, high = current.first + 1, store.applied().position + 1
         is_old = known.trimmed >= low or place_of_time(store, low, high, oldest_ms, now_ms) > low
     expired = []
@@ -92,9 +100,9 @@ def due(
         if is_future(child.shard, now_ms):
             is_retained = known.trimmed < shard.end
         else:
-            is_retained = child.shard > now_ms - retention * 1000
+            is_retained = child.shard > now_ms - retention * 1000  # a shard closed when its child opened
         if is_retained or has_changes(store, known.trimmed + 1, shard.end):
             break
         expired.append(shard.shard)
-    opens = max(now_ms, opened_ms + 1) if is_old and not known.end else 0
+    opens = max(now_ms, opened_ms + 1) if is_old and not known.end else 0  # the new shard's name; 0 opens none
     return ShardsCommand(stream.label, opens, newest, tuple(expired)) if opens or expired else None

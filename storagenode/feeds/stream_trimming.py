@@ -1,4 +1,12 @@
-"""A stream as a reader of change rows. Clients read it through routers, so only retention moves its position."""
+"""Trims the records of a DynamoDB stream once they are older than its retention.
+
+A partition keeps the record of a write until all its *readers*, which are named log positions, have passed it. A stream
+is such a reader, with its label as `reader.id`. Clients read it through routers, so only retention moves its position:
+`reader_loop.py` periodically calls `expire` on the leader, and proposes the log entry that it returns.
+
+A stream *ends* in a partition when it is disabled, or when a split *seals* the partition. The stream's `end` is that
+log position, and `readers.span.end` is that of the seal. Both are 0 until then.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +23,7 @@ from trizone.storagenode.state.changes.streams import stream_of, trimmed_before
 from trizone.storagenode.state.commands.indexes import encode_read
 
 LOW_SPACE_RETENTION_SECONDS: Final = 60.0
-"""Of a Kinesis destination's stream while a disk is nearly full. Nobody was promised to read it later."""
+"""The retention of a Kinesis destination's stream while a disk is nearly full. Nobody was promised to read it later."""
 
 
 class StreamTrimming(Feed):
@@ -26,7 +34,7 @@ class StreamTrimming(Feed):
         self._clock = clock
 
     def expire(self, before_ms: int) -> bytes | None:
-        """The entry that trims the records written before this time."""
+        """Return the entry that trims the records written before this time, or None if there are none."""
         known = self.hosted.partition.readers.streams[self.reader.id]
         now_ms = int(self._clock.wall() * 1000)
         keep = self._lists_shards(before_ms, now_ms)
@@ -34,11 +42,13 @@ class StreamTrimming(Feed):
         return encode_read({self.reader.name: position}) if position else None
 
     def _lists_shards(self, before_ms: int, now_ms: int) -> bool:
-        """Whether a stream that has ended here has shards that readers must still find, even if they are empty."""
+        """Whether a stream that has ended here has shards that clients must still find, even if they are empty."""
         readers = self.hosted.partition.readers
         if 0 < readers.span.end == readers.streams[self.reader.id].end:
+            # The seal ended it. `ages_from` is the seal's time, corrected if the partition's clock was set back.
             history = self.hosted.partition.items.clock.history
             return history.ages_from(readers.span.end, readers.span.end_ms, now_ms) > before_ms
+        # Otherwise it must have been disabled within the retention, and have a shard after its first, which is 0.
         schema, label = self.hosted.partition.applied_schema, self.reader.id
         stream = None if schema is None else stream_of(schema, label)
         return (
@@ -56,7 +66,7 @@ class DestinationTrimming(StreamTrimming):
         self._is_low_on_space = is_low_on_space
 
     def expire(self, before_ms: int) -> bytes | None:
-        """As for any stream, with a shorter retention on a nearly full disk, unless another one keeps the rows."""
+        """Trim as any stream, but sooner on a nearly full disk, unless another stream would keep the rows anyway."""
         streams = self.hosted.partition.readers.streams  # in a sealed partition, all have ended together
         is_alone = sum(each.end == streams[self.reader.id].end for each in streams.values()) == 1
         if is_alone and self._is_low_on_space(self.hosted):

@@ -1,8 +1,8 @@
 """Decides which stores to compact. An LMDB file never shrinks, so `copier` builds a new one from a snapshot.
 
-A store that is being written is compacted once it is mostly empty. One that rests is also compacted if it is *sparse*:
-much larger than its snapshot suggests. Random inserts leave pages half full, and deletes log too little to cause a
-snapshot.
+A store that is being written is compacted once it is mostly empty. One that *rests*, which means that it has had no
+writes for a while, is also compacted if it is *sparse*: much larger than its snapshot suggests. Random inserts leave
+pages half full, and deletes log too little to cause a snapshot. The loop in `keeper.py` calls `Compactor.compact`.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Compactor:
             if (known := self._known.get(hosted.partition_id)) is None:
                 known = self._known[hosted.partition_id] = _Known()
             if not self._can_shrink(hosted, known):
-                if known.retry_at:
+                if known.retry_at:  # forget earlier failures
                     known.retry_at, known.backoff = 0.0, _Known().backoff
             elif known.retry_at <= self._clock.boottime() and (self._rests(hosted) or is_wasteful(hosted.store)):
                 await self._compact(hosted, known)
@@ -70,7 +70,10 @@ class Compactor:
         self._search_at = self._clock.boottime() + COMPACT_INTERVAL_S
 
     async def _compact(self, hosted: HostedReplica, known: _Known) -> None:
-        """Compact a store even if a write ends its rest meanwhile, or the next rest would repeat the work."""
+        """Take a snapshot, and rebuild the store from it if that still saves space. Back off if it has not shrunk.
+
+        This goes on even if a write ends the store's rest meanwhile, or the next rest would repeat the work.
+        """
         await self._copier.take(hosted, partial(self._is_sparse, hosted, known))
         if _may_compact(hosted) and self._can_shrink(hosted, known):
             known.retry_at = self._clock.boottime() + known.backoff.next()
@@ -96,4 +99,5 @@ def _may_compact(hosted: HostedReplica) -> bool:
     """Return whether the store may be compacted now. A split or a repair writes a new file anyway."""
     if not has_state(hosted) or hosted.health.is_damaged or hosted.locked:
         return False
+    # `observers` are running copies of the store, as for a split.
     return not hosted.partition.observers and hosted.partition.split is None

@@ -5,6 +5,9 @@ a mostly empty store is also compacted here: it is restored from its own new sna
 
 Taking a snapshot has these steps: sync the store; write a compact point-in-time copy in synced, rate-limited chunks;
 verify the copied rows; write the manifest; record the snapshot in the log; and only then delete the previous snapshot.
+
+A replica can change at any `await`. It may be `dropped`, become `locked` for lack of its encryption keys, or get
+another store, which shows as a new state machine in `hosted.partition`.
 """
 
 from __future__ import annotations
@@ -149,6 +152,7 @@ class SnapshotCopier:
         log_bytes = self._log.appended_bytes(partition)
         if not has_state(hosted):
             return None
+        # A packed copy holds rows, and a paged one the file's pages.
         # Only the paged form keeps the intact rows of a store whose order is damaged.
         packed = self._topology().enabled(Feature.PACKED_SNAPSHOTS) and hosted.health.has_intact_rows
         hosted.store.persist()  # a failure to create its file is no damage
@@ -232,7 +236,8 @@ class SnapshotCopier:
     async def recheck(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
         """Delete a snapshot whose rows a peer has found damaged, unless they are intact here.
 
-        The peer's own disk may be at fault, and this may be the only good copy. Without keys, its word must do.
+        The peer's own disk may be at fault, and this may be the only good copy. Without the encryption keys the rows
+        cannot be checked here, so the peer is believed.
         A replica whose store is lost or damaged keeps the snapshot, since it could take no other.
         """
         async with self.bulk:
@@ -303,7 +308,7 @@ class SnapshotCopier:
         machine = hosted.partition
 
         def is_wanted() -> bool:
-            """Another replacement may have had the lock since the snapshot was taken."""
+            """Return whether the store and snapshot are still the same: another replacement may have come first."""
             is_same = hosted.partition is machine and hosted.store.encrypted == snapshot.manifest.encrypted
             is_kept = snapshot in self._folder.all(snapshot.partition, snapshot.replica)
             return is_same and is_kept and not hosted.replica.lacks_state
@@ -359,7 +364,8 @@ def has_state(hosted: HostedReplica) -> bool:
     """Return whether the replica has a state to take a snapshot of: one that no fetch or repair is about to replace."""
     replica, health = hosted.replica, hosted.health
     if health.faults and health.has_intact_rows:
-        # It may be the only state left. The repair's download is newer, so it cannot get the same files.
+        # Only its log is damaged, and its store may be the only state left. Snapshot files are named by position, and
+        # the repair downloads one at `health.covers` or later, so one below that cannot collide with it.
         return not hosted.dropped and replica.first_position - 1 <= hosted.store.applied().position < health.covers
     is_fetching = hosted.store_state.is_fetching or replica.wanted_snapshot is not None
     is_missing = hosted.dropped or replica.log_only or replica.lacks_state

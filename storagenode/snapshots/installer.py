@@ -82,10 +82,11 @@ class _Fetch:
     """One partition's turn to fetch. It lasts while it waits for a slot and while it backs off."""
 
     named: int = 0
-    """The source that `mend` was given."""
+    """The id of the source replica that `mend` was given; 0 for `install`."""
     live_peer: int = 0
-    """The source while no leader is heard."""
+    """The id of the replica to ask while no leader is heard, or 0."""
     has_parent: Callable[[], bool] = lambda: False
+    """Returns whether this is a split's child that gets its rows from its parent on this node instead."""
     asked_node: int = 0
     is_receiving: bool = False
     """Whether the last call made progress. Another source would begin the download again."""
@@ -145,7 +146,7 @@ class Installer:
             self._tasks.essential(self._install(hosted, fetch))
 
     async def _install(self, hosted: HostedReplica, fetch: _Fetch) -> None:
-        """Repeat attempts. If the replica's log is complete and the partition idle, no append would start one."""
+        """Retry while a snapshot is wanted. If the log is complete and idle, no append would trigger a retry."""
         backoff = Backoff(RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S)
         try:
             while self._source_of(hosted, fetch) and not fetch.is_superseded:
@@ -306,6 +307,7 @@ class Installer:
         if has_just_failed and self._queued and incoming is None:
             return None  # or each partition of a dead node would hold a slot for a whole timeout
         position = self._least_position(hosted)
+        # `commit` lets a source without a leader apply its log that far.
         # A source may lack later entries, or have others in their place, so this names no more than is needed.
         commit = min(position, max(hosted.replica.commit, self._log.snapshot_position(hosted.partition_id)))
         request = _Request(

@@ -3,6 +3,9 @@
 All partitions of a node share one log, which is trimmed by whole segments, and only where snapshots cover it. The node
 runs `SnapshotKeeper.run` as a background loop. `copier` takes the snapshots, and `trimmer` trims the log. The same loop
 compacts stores, and lets leaders poll the followers that are waiting for a snapshot.
+
+A snapshot is taken either because it is *due* (`_next_due`), or because it *pays*: it lets more bytes of log be trimmed
+than it writes (`_paying`). A replica *pins* the oldest segment with entries that its last snapshot does not cover.
 """
 
 from __future__ import annotations
@@ -101,6 +104,7 @@ class SnapshotKeeper:
         self._observe()
         paying = deque(self._paying())
         while (hosted := self._next_due()) is not None or paying:
+            # A due snapshot goes first, and alone. Paying ones run in a batch, which a new request interrupts.
             until = self._clock.boottime() + BATCH_S
             await self._take(hosted or paying.popleft())
             while paying and not (hosted or self._wanted) and self._clock.boottime() < until:
@@ -113,7 +117,7 @@ class SnapshotKeeper:
     async def _take(self, hosted: HostedReplica) -> None:
         taken = await self._copier.take(hosted)
         self._wanted.pop(hosted.partition_id, None)  # a follower that needs a newer one asks again
-        self._taken.set()
+        self._taken.set()  # wakes the present callers of `wait_for`; later ones wait on the new event
         self._taken = asyncio.Event()
         if not hosted.dropped and (not taken or self._lacks_snapshot(hosted)):
             self._retry_at[hosted.partition_id] = self._clock.boottime() + RETRY_INTERVAL_S
@@ -144,7 +148,7 @@ class SnapshotKeeper:
         for hosted in self._replicas if log.oldest_segment < end else ():
             covered = log.snapshot_position(hosted.partition_id)
             if (segment := log.segment_needed(hosted.partition_id, covered + 1)) is not None and segment < end:
-                cost = inf
+                cost = inf  # unless it can take a newer snapshot
                 if self._is_sound(hosted, now) and hosted.partition.applied.position > covered:
                     cost = snapshot_cost(hosted.store.space().live, rests=self._rests(hosted))
                 pins.append((Pin(segment, cost), hosted))

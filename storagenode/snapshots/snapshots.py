@@ -16,7 +16,11 @@ from trizone.storagenode.snapshots.trimmer import LogTrimmer
 
 
 class Snapshots:
-    """Copying slows down while the log is written, `requests` rises, or `is_busy`. The node runs `loops`."""
+    """The snapshot parts of one node, which runs each function in `loops` as a task.
+
+    They share one rate limit, `pace`. Copying slows down while the log is written, the request count `requests()`
+    rises, or `is_busy()`. An idle node is limited only if the operator has chosen a rate (`limits_idle`).
+    """
 
     def __init__(self, parts: NodeParts, is_busy: Callable[[], bool], requests: Callable[[], int]) -> None:
         self.trimmer = LogTrimmer(parts)

@@ -1,4 +1,15 @@
-"""Serves a replica's snapshot to a peer, one chunk per request."""
+"""Serves a replica's snapshot to a peer, one chunk per request.
+
+The peer (`installer.py`) names the log position that the snapshot must cover, the *manifest* (description) of the
+snapshot that it has begun to fetch, if any, and the next chunk. The reply is one of:
+
+- CHUNK: the data. If the peer named no manifest or an outdated one, it is chunk 0, with the new manifest.
+- PREPARING: a snapshot is being taken, by the `keeper`.
+- PACED: ask again, because of the rate limit or a read error that may pass.
+- NONE: this replica has nothing to send.
+
+An open transfer *pins* the log: the `trimmer` keeps the entries after the snapshot, which the peer needs next.
+"""
 
 from __future__ import annotations
 
@@ -43,6 +54,8 @@ _log = logging.getLogger(__name__)
 
 @dataclass(slots=True)
 class _Sending:
+    """The open transfer of one partition. `manifest` is encoded, and `asked_at` is the time of the last call."""
+
     reader: SnapshotReader
     manifest: bytes
     asked_at: float
@@ -77,7 +90,7 @@ class SnapshotSource:
             self._close_idle()
 
     async def serve(self, message: bytes) -> bytes:
-        """One call."""
+        """Answer one call. Wait briefly for a snapshot that is being taken, and for the rate limit."""
         request = replication_pb2.SnapshotRequest.FromString(message)
         self._close_idle()
         hosted = self._replicas.get(request.partition)
@@ -114,7 +127,9 @@ class SnapshotSource:
                 self._suspects.add(newest)
                 self._tasks.essential(self._recheck(hosted, newest))
         if replica.lacks_state and (asker := replica_on(hosted, request.from_node)):
-            hosted.events.install(hosted, asker)  # if only its log is damaged, it has a snapshot but does not campaign
+            # This replica needs a snapshot too. If only the asker's log is damaged, the asker has one, but will never
+            # become the leader from which it would normally be fetched.
+            hosted.events.install(hosted, asker)
 
     async def _recheck(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
         await self._copier.recheck(hosted, snapshot)
@@ -131,12 +146,15 @@ class SnapshotSource:
         return not _waits_for_state(hosted)
 
     async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
+        """Return the next chunk, opening a transfer if needed. Ask for a new snapshot if none is usable."""
         sending = self._sending.get(request.partition)
         if sending is None or sending.manifest != request.manifest:
             sending = await self._begin(hosted, request)
             if sending is None:
                 if hosted.serving and hosted.held is None and request.position == hosted.next_position:
-                    hosted.propose(encode_read({}))  # an idle partition would never reach that position
+                    # An idle partition would never reach that position, so log an entry that changes nothing.
+                    # `held` is set while a split closes the partition.
+                    hosted.propose(encode_read({}))
                 self._keeper.want(hosted)
                 return _Reply(state=_Reply.PREPARING)
         sending.asked_at = self._time.now()
@@ -144,7 +162,7 @@ class SnapshotSource:
             return _Reply(state=_Reply.PACED)
         restarted = sending.manifest != request.manifest
         chunk = 0 if restarted else request.chunk
-        if chunk >= sending.reader.snapshot.manifest.chunks:
+        if chunk >= sending.reader.snapshot.manifest.chunks:  # such a call only keeps the transfer open
             return _Reply(state=_Reply.NONE)
         try:
             data = await self._executor.run(partial(sending.reader.chunk, chunk))
@@ -176,8 +194,8 @@ class SnapshotSource:
         if behind <= STALE_BYTES or behind <= STALE_SHARE * hosted.store.space().live or not has_state(hosted):
             return False
         if now - self._renewed_at.get(partition, -inf) < IDLE_SECONDS:
-            awaits = self._keeper.is_wanted(hosted)
-        else:
+            awaits = self._keeper.is_wanted(hosted)  # the attempt was made: wait only until it ends
+        else:  # make the attempt, unless this snapshot is already being sent
             awaits = partition not in self._sending or self._sending[partition].reader.snapshot != snapshot
         if awaits:
             self._renewed_at[partition] = now

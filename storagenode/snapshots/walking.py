@@ -1,4 +1,9 @@
-"""Verifies all rows of a store in the background."""
+"""Verifies all rows of a store in the background.
+
+A *walk* (`RowWalk`) reads the rows slice by slice in a worker thread, while the store is still written. It checks and
+sums them, and `require_intact` then compares that sum with the store's own. A walk is `whole` once it has seen the last
+row, and `void` if it cannot go on, as when the store was replaced. Snapshots, repairs and the scrub use it.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Store, StoreError
 
 SLICE_ROWS: Final = 256
-"""Under a millisecond."""
+"""The rows of one slice, which takes under a millisecond."""
 ROW_BYTES: Final = 1024
 """The cost of checking one row, in equivalent bytes read."""
 
@@ -33,14 +38,14 @@ async def steps(store: Store, executor: BlockingExecutor, begun: RowWalk | None 
     while not walk.whole and not walk.void:
         await executor.run(store.walk_slice(walk, SLICE_ROWS))
         if not walk.void:
-            walk.end()
+            walk.end()  # ends only this slice, by adding its result to the walk
         yield walk
 
 
 async def require_whole(
     store: Store, executor: BlockingExecutor, pause: Callable[[int], Awaitable[None]], begun: RowWalk | None = None
 ) -> None:
-    """Verify all rows of a store. Raises RowsDamaged, or another StoreError if that proves nothing.
+    """Verify all rows of a store. Raises RowsDamaged, or another StoreError if the check could not finish.
 
     `pause` receives the cost of each slice in bytes. `begun` is the walk to use, if not a new one.
     """

@@ -1,4 +1,15 @@
-"""Opens the children of a sealed replica, and gives them their first state."""
+"""Opens the children of a sealed replica, and gives them their first state.
+
+A split ends the *parent* partition with a *seal*, a log entry that names two *children*: the left one is *side* 0, and
+the right one side 1. Each voter of the parent is a *founder*, which opens a replica of both children on its own node.
+`founder.children` holds their replica ids, and `split.children` their partition ids.
+
+A child's log continues the parent's after the seal, in the next *epoch* (Raft term). All founders begin with a vote for
+the child on the sealing leader's node, so that one leads without an election.
+
+`participant.py` calls `copy` to copy the parent's rows, `open` once the seal is committed, and then `endow`, which
+makes the copied halves the children's stores.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +70,7 @@ class Children:
         self._clock = parts.clock
 
     def copy(self, parent: HostedReplica, plan: SplitPlan) -> AbstractAsyncContextManager[LiveCopy]:
-        """A live copy of both halves."""
+        """Return a context that copies both halves of the parent's rows, and keeps up with its writes."""
         halves = zip(plan.split.children, plan.replicas, plan.keys.cut(plan.split.cut), strict=True)
         return self._copies.open(parent, [Destination(*half) for half in halves], INHERITED)
 
@@ -88,7 +99,11 @@ class Children:
         ]
 
     def _is_wanted(self, parent: HostedReplica, child: int, replica: int) -> bool:
-        """A dropped replica has forgotten its votes and must never open again. Its order was saved before the drop."""
+        """Return whether the catalog still wants this replica of a child, or does not know of the seal yet.
+
+        A dropped replica has forgotten its votes and must never open again. The node saves its catalog before each
+        drop, so this check holds after a restart too.
+        """
         topology = self._topology()
         if (record := topology.partition(child)) is not None:
             return record.state is not PartitionState.DROPPED and record.replica(replica) is not None
@@ -104,6 +119,7 @@ class Children:
                 if parent.wanted_schema is not None:
                     child.want_schema(parent.wanted_schema)
         if seal.founder(parent.replica.replica) is None:
+            # This replica is no founder, so the registry must open any child that the catalog places on this node.
             self._registry.follow_again(seal.split.children)
 
     async def endow(self, parent: HostedReplica, seal: SealCommand, copy: LiveCopy) -> None:

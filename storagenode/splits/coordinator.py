@@ -1,4 +1,15 @@
-"""A leader's part in a split: choose the cut, wait for the members' copies, seal, and report when the parent may go."""
+"""A leader's part in a split: choose the cut, wait for the members' copies, seal, and report when the parent may go.
+
+1. Auto-admin puts an *order* to split into the partition's catalog record. It names the two child partitions, and may
+   name the *cut*, the row key that divides them. If its cut is empty, the leader searches for one.
+2. The leader polls the replicas until all that answer, and at least a majority, have copied their rows for the
+   children.
+3. It logs the *seal*, the entry that closes the parent. Once that is applied, `hosted.partition.split` is set.
+4. Each replica *releases* (deletes) the parent's items. When nothing needs the parent any more, the leader reports it
+   as `retirable`, and auto-admin drops it.
+
+A row key begins with the hash of its partition key. So a cut that is longer than a hash divides an item collection.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +62,7 @@ class SplitCoordinator:
         self._running: set[HostedReplica] = set()
 
     def consider(self, hosted: HostedReplica) -> None:
-        """The replica's role, state or catalog record has changed."""
+        """Start the replica's task if it has work. Call this when its role, state or catalog record has changed."""
         if hosted not in self._running and self._has_work(hosted):
             self._running.add(hosted)
             self._tasks.essential(self._run(hosted))
@@ -64,6 +75,7 @@ class SplitCoordinator:
         return record.split if record is not None and record.state is PartitionState.ACTIVE else None
 
     def _is_due(self, hosted: HostedReplica, order: Split) -> bool:
+        """Return whether the order still stands, and the replica is an intact, serving leader that is not sealed."""
         return hosted.owns_keys and is_intact(hosted) and self._order(hosted) == order
 
     async def _run(self, hosted: HostedReplica) -> None:
@@ -79,6 +91,7 @@ class SplitCoordinator:
     # --- before the seal ---
 
     async def _carry_out(self, hosted: HostedReplica, order: Split) -> None:
+        """Split at a valid cut. Without one, report the split as impossible for as long as the order stands."""
         assert hosted.partition.schema is not None
         divisible = not hosted.partition.schema.local_indexes
         cut = order.cut or await self._choose_cut(hosted, order, inside_collections=divisible)
@@ -96,7 +109,7 @@ class SplitCoordinator:
             await asyncio.sleep(WAIT_SECONDS)
 
     async def _choose_cut(self, hosted: HostedReplica, order: Split, *, inside_collections: bool) -> bytes | None:
-        """None if there is no cut, or the order is no longer due."""
+        """Return a cut near the middle of the data, or None if there is no cut, or the order is no longer due."""
         plan = self._members.local.plan(hosted)
         if plan is not None and plan.split.children == order.children:
             return plan.split.cut  # of the previous leader, so the members keep their copies
@@ -112,7 +125,11 @@ class SplitCoordinator:
         return None
 
     async def _prepare(self, hosted: HostedReplica, order: Split, split: Split) -> None:
-        """No member starts to copy before a poll has found nothing that blocks the split."""
+        """Have the members copy their rows, report the progress, and seal when they are ready.
+
+        `split` is `order` with its final cut. The first poll carries no plans, so that no member starts to copy before
+        it is known that nothing blocks the split.
+        """
         copying = False
         while self._is_due(hosted, order):
             founders = _founders(hosted, split)
@@ -123,7 +140,7 @@ class SplitCoordinator:
             present = {voter: reply for voter, reply in replies.items() if reply.state != SplitReply.ABSENT}
             blocking_reason = self._blocking_reason(hosted, present)
             are_ready = all(reply.state == SplitReply.READY for reply in present.values())
-            if are_ready and not blocking_reason and self._clock.may_stamp():
+            if are_ready and not blocking_reason and self._clock.may_stamp():  # the seal stores the wall time
                 replica, wall_ms = hosted.replica, int(self._clock.wall() * 1000)
                 seal = SealCommand(
                     split, hosted.keys, founders, replica.replica, hosted.next_position, replica.epoch, wall_ms
@@ -137,6 +154,7 @@ class SplitCoordinator:
             await asyncio.sleep(POLL_SECONDS if copying else WAIT_SECONDS)
 
     def _blocking_reason(self, hosted: HostedReplica, present: Mapping[int, SplitReply]) -> str:
+        """Return why the split must wait, as a sentence for the operator, or "" if nothing blocks it."""
         for voter, reply in present.items():
             if reply.state == SplitReply.BLOCKED:
                 place = self._topology().nodes.get(hosted.node_of(voter))
@@ -144,7 +162,7 @@ class SplitCoordinator:
         replica = hosted.replica
         if (
             replica.membership.learners
-            or hosted.is_lazy
+            or hosted.is_lazy  # it began with one replica, and its followers have yet to join
             or not replica.reconfiguration.may_change()
             or replica.replica not in replica.membership.voters
         ):
@@ -155,21 +173,24 @@ class SplitCoordinator:
 
     async def _retire(self, hosted: HostedReplica) -> None:
         """Poll until all members have released the children's rows, and report when nothing needs the partition."""
-        began, released_by = self._clock.boottime(), None
+        began, released_by = self._clock.boottime(), None  # the membership in which all were seen to have released
         while hosted.replica.role == "leader" and (seal := hosted.partition.lineage.seal) is not None:
             if released_by != (membership := hosted.replica.membership):
                 states = {reply.state for reply in (await self._members.poll(hosted, {})).values()}
                 if states == {SplitReply.RELEASED}:
                     released_by = membership
                 elif SplitReply.NEEDS_ENTRY in states and hosted.serving:
+                    # A member needs a new log position for its next snapshot. Repeating the seal provides one.
                     hosted.propose(encode_seal(seal))
             age = self._clock.boottime() - began
+            # `drained`: no index, stream, other region or archive needs the parent's changes any more.
             unused = age >= self._retry_seconds and hosted.partition.readers.drained
             _report(hosted, SplitReport(retirable=unused and released_by == membership and hosted.serving))
             await asyncio.sleep(min(WAIT_SECONDS + age / 50, WAIT_SECONDS_MAX))
 
 
 def _founders(hosted: HostedReplica, split: Split) -> tuple[Founder, ...]:
+    """Return the children's first voters: each voter of the parent, with the ids of its two child replicas."""
     membership = hosted.replica.membership
     return tuple(
         Founder(voter, hosted.node_of(voter), membership.is_log_only(voter), split.replica_ids(number))
@@ -178,7 +199,7 @@ def _founders(hosted: HostedReplica, split: Split) -> tuple[Founder, ...]:
 
 
 def _report(hosted: HostedReplica, report: SplitReport | None) -> None:
-    """The next periodic report to auto-admin includes this."""
+    """Set what the next periodic report to auto-admin says about the split. None clears it."""
     if report != hosted.split_report:
         hosted.split_report = report
         hosted.touch()

@@ -1,4 +1,12 @@
-"""Chooses the cut that halves a partition's bytes."""
+"""Chooses the cut that halves a partition's bytes.
+
+The *cut* is the row key at which a partition splits. A row key begins with `HASH_SIZE` bytes of its partition key's
+hash, and the items that share them form an *item collection*. So a cut at a bare hash keeps collections whole, while
+one at a full row key may divide one, which is allowed only with `inside_collections`. A cut's *imbalance* is its
+distance from the middle, as a share of all bytes.
+
+The leader (`coordinator.py`) calls `step` until it returns True, and then reads `cut`.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +32,8 @@ class CutSearch:
         self._keys = keys
         self._inside_collections = inside_collections
         self._total = max(store.applied().size, 1)
-        self._passed = 0
-        self._last = b""
+        self._passed = 0  # the bytes of the items read so far
+        self._last = b""  # the key of the last item read; empty before the first
         self._between_items = self._between_collections = (float("inf"), b"")  # the best (imbalance, cut)
 
     def step(self) -> bool:
@@ -55,9 +63,10 @@ class CutSearch:
     def cut(self) -> bytes | None:
         """The result. With fewer than two items it is the middle hash. None if the items cannot be divided."""
         imbalance, cut = self._between_collections
-        if not self._between_items[1]:
+        if not self._between_items[1]:  # no cut was rated, so there are fewer than two items
             first, last = int.from_bytes(self._keys.first_hash, "big"), int.from_bytes(self._keys.last_hash, "big")
             cut = ((first + last + 1) // 2).to_bytes(HASH_SIZE, "big")
         elif self._inside_collections and imbalance > max(IMBALANCE_MAX, self._between_items[0]):
+            # The best cut between collections is too uneven, and one between items is better.
             cut = self._between_items[1]
         return cut if self._keys.can_cut(cut) else None

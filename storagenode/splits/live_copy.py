@@ -1,4 +1,12 @@
-"""Copies a replica's rows into staged stores while the replica keeps applying its log."""
+"""Copies a replica's rows into staged stores while the replica keeps applying its log.
+
+A *staged* store is a new one that no replica uses yet. A split fills two, one for each half of the keys. Encrypting a
+store, or shrinking it after a split, fills one. Existing rows are copied in steps, and the replica's new writes are
+*mirrored* into the copy meanwhile.
+
+A caller enters `LiveCopies.open`, calls `advance` until `rows.complete`, and then calls `finish` for each store that it
+wants to put in place. Two limits slow the steps: `pace` in bytes per second, and `share` as a part of the node's time.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +46,7 @@ class SourceReplaced(StoreError):  # noqa: N818
 
 
 def is_intact(hosted: HostedReplica) -> bool:
-    """Whether the replica has a state that may be copied."""
+    """Whether the replica has a state that may be copied. A locked one lacks its encryption keys."""
     replica = hosted.replica
     return not (hosted.dropped or hosted.locked or replica.log_only or replica.lacks_state or hosted.health.is_damaged)
 
@@ -84,6 +92,7 @@ class LiveCopy:
         began = share.clock.boottime()
         cost = max(rows.step(share.step_size), share.step_size(STEP_COST_MIN))
         share.record(began, share.clock.boottime())
+        # A growing replica could outrun the limits. Until `owed` bytes are copied, take extra steps and do not pause.
         owed = GROWTH_FACTOR * (self._hosted.store.applied().size - self._first_size)
         for _ in range(STEPS_AT_ONCE - 1):
             if self._unpaced_bytes < owed:
@@ -104,13 +113,17 @@ class LiveCopy:
             self._machine.observers.remove(self._mirror)
 
     def finish(self, last: WriteBatch, side: int = 0) -> Staged:
-        """Stop following the replica, and give one store of a complete copy its position. Raises StoreError."""
+        """Stop following the replica, and return the complete store of destination number `side`.
+
+        The write `last` gives that store its applied log position. Raises StoreError.
+        """
         self.check()
         self.detach()
         self.staged[side].store.write(last)
         return self.staged[side]
 
     def _mirror(self, batch: WriteBatch) -> None:
+        """Repeat a write of the replica in the copy. An error is kept for `check`, so that the replica goes on."""
         if batch.encrypts and not all(each.store.encrypted for each in self.staged):
             self._failure = SourceReplaced("the replica was empty, and its first schema has encryption")
         if self._failure is None:
@@ -144,9 +157,10 @@ class LiveCopies:
         *,
         encrypts: bool = False,
     ) -> AsyncIterator[LiveCopy]:
-        """A copy whose stores are deleted at the end, unless they were put in place. Raises OSError, StoreError.
+        """Yield a new copy of the rows whose keys begin with one of `kinds`. Raises OSError, StoreError.
 
-        They are encrypted if the source is, or with `encrypts`.
+        Its stores are deleted at the end, unless they were put in place. They are encrypted if the source is, or
+        with `encrypts`.
         """
         ids, encrypts = [(each.partition, each.replica) for each in destinations], encrypts or hosted.store.encrypted
         if not self._encrypts.keys().isdisjoint(ids):
@@ -159,6 +173,7 @@ class LiveCopies:
             return [Staged(restoration, restoration.open_empty()) for restoration in restorations]
 
         def discard() -> None:
+            """Pop and discard until none is left. After a cancellation, two threads may run this at once."""
             with suppress(IndexError):
                 while True:
                     with suppress(OSError):  # the next start deletes the files

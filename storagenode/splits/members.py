@@ -1,4 +1,9 @@
-"""A leader's calls to the members of a partition that splits."""
+"""Sends a leader's Peer/Split calls to the replicas of a partition that splits.
+
+`coordinator.py` polls them throughout a split, and `participants.py` answers. A request with a *plan* asks a replica to
+*prepare*: to copy its rows below and above the key `cut` into stores for the left and the right child partition. A
+request without a plan only asks for its state.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,7 @@ CALL_TIMEOUT_S: Final = 2.0
 
 
 class MemberCalls:
-    """Polls the voters that keep a state."""
+    """Polls the voters that store items (`elections.successors`). `local` answers for this node's own replica."""
 
     def __init__(self, parts: NodeParts, local: Participants) -> None:
         self.local = local
@@ -28,7 +33,10 @@ class MemberCalls:
         self._clock = parts.clock
 
     async def poll(self, hosted: HostedReplica, plans: Mapping[int, SplitPlan]) -> dict[int, SplitReply]:
-        """The replies by replica; those in `plans` are asked to prepare. The leader's own reply is current."""
+        """Call each voter, with its plan if `plans` has one, and return the replies by replica id.
+
+        The leader's own reply is made last, so that it is still true when this returns.
+        """
         own = hosted.replica.replica
         others = [voter for voter in hosted.replica.elections.successors if voter != own]
         replies = await asyncio.gather(*(self._call(self._request(hosted, each, plans.get(each))) for each in others))
@@ -49,6 +57,7 @@ class MemberCalls:
         return request
 
     async def _call(self, request: SplitRequest) -> SplitReply:
+        """Return a remote replica's reply, or ABSENT. This node's own stalls do not count as the peer's silence."""
         link = self._peers.link(request.to_node)
         now = self._clock.boottime()
         if link is None or now - link.beats.last_answer_at > CALL_TIMEOUT_S + self._peers.lateness.stalled(now):

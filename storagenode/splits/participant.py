@@ -1,5 +1,11 @@
 """One replica's part in its partition's split: copy the halves, open the children, and release their rows.
 
+The leader asks for a *plan*: to copy the rows into one store for each of two *child* partitions. It then logs the
+*seal*, which closes this partition; applying it sets `partition.split` and `lineage.seal`. The replica now opens the
+children and *endows* them, which makes the copies their stores. Once they have snapshots (`children_durable`), it
+*releases* its own items, and `lineage.released_at` is no longer 0. `participants.py` starts `run`, and passes the
+leader's polls to `prepare` and `status`.
+
 Every step follows from the replica's state. Copying before the seal only shortens the pause: a replica that was absent
 or lost its copies takes the same steps later.
 """
@@ -40,7 +46,7 @@ _log = logging.getLogger(__name__)
 
 
 class Participant:
-    """`plan` is the split that it prepares or carries out."""
+    """The task of one splitting replica. `plan` is the split that it prepares or carries out."""
 
     def __init__(
         self, hosted: HostedReplica, children: Children, release: Release, space: DiskSpace, clock: Clock
@@ -53,8 +59,8 @@ class Participant:
         self._time = RunningTime(clock, RETRY_SECONDS)
         self._asked_at = self._time.now()
         self._copy: LiveCopy | None = None
-        self._ready: SplitPlan | None = None
-        self._failure = ""
+        self._ready: SplitPlan | None = None  # the plan whose copy is complete and verified
+        self._failure = ""  # the last error's text, only during the pause after it
         self._woken = asyncio.Event()
 
     def prepare(self, plan: SplitPlan) -> None:
@@ -79,7 +85,7 @@ class Participant:
         return COPIES * live if self.hosted.partition.split is None else live
 
     def status(self) -> SplitReply:
-        """The answer to the leader."""
+        """Return the answer to the leader's poll. NEEDS_ENTRY asks for a new log position for the last snapshot."""
         hosted, copy = self.hosted, self._copy
         if hosted.partition.split is not None:
             if self._release.is_complete(hosted):
@@ -106,7 +112,9 @@ class Participant:
             seal = committed_seal(hosted.partition)
             if seal is None and self._current_plan() is None:
                 return
-            if seal is not None:  # also a deferred one: children that lack a quorum would pin the logs of other nodes
+            # Open the children even if the seal cannot be applied yet for lack of encryption keys. Children without a
+            # quorum would keep other nodes from trimming their logs.
+            if seal is not None:
                 await self._children.open(hosted, seal)
             if is_intact(hosted):
                 await self._step(seal)
@@ -115,6 +123,7 @@ class Participant:
             await self._wait()
 
     async def _step(self, seal: SealCommand | None) -> None:
+        """Do what comes next: copy and endow, snapshot the children, shrink the store, or shrink its snapshot."""
         hosted, release = self.hosted, self._release
         children = [] if seal is None else self._children.hosted(hosted, seal)
         if seal is None or any(map(self.will_endow, children)):
@@ -126,10 +135,11 @@ class Participant:
         elif hosted.partition.lineage.released_at:
             if not await release.shrink_snapshot(hosted):
                 await asyncio.sleep(RETRY_SECONDS)
-        elif not hosted.partition.readers.needs_items:
+        elif not hosted.partition.readers.needs_items:  # a backfill may still have to read them
             await self._attempt(release.shrink_store(hosted))
 
     async def _attempt(self, copying: Awaitable[None]) -> None:
+        """Await a copy, which `run` repeats if it fails. Only a half-replaced store is raised, to stop the node."""
         try:
             await copying
         except HalfReplaced:
@@ -146,6 +156,7 @@ class Participant:
             self._failure = ""
 
     def _current_plan(self) -> SplitPlan | None:
+        """Update and return `plan`. A seal fixes it. Before that, a silent leader or a lack of space cancels it."""
         if (seal := self.hosted.partition.lineage.seal) is not None:
             self.plan = plan_of(seal, self.hosted.replica.replica)
         elif self._time.now() - self._asked_at > ABANDONED_SECONDS or self._space.short:

@@ -1,4 +1,9 @@
-"""The replicas of a node that take part in a split, and the node's answers to their leaders."""
+"""The replicas of a node that take part in a split, and the node's answers to their leaders.
+
+A split divides a *parent* partition at a key, the *cut*, into two *children*. The leader polls each replica with
+Peer/Split calls. A call with a cut starts a `Participant`, which copies the replica's rows for the children. Later the
+leader *seals* (closes) the parent, and the participant *endows* the children: the copies become their stores.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,7 @@ class Participants:
         self._running: dict[HostedReplica, Participant] = {}
 
     def of(self, hosted: HostedReplica) -> Participant:
-        """The replica's participant, which starts if it does not run."""
+        """Return the replica's participant, and start one if none is running."""
         if hosted not in self._running:
             self._running[hosted] = self._create(hosted)
             self._tasks.essential(self._run(self._running[hosted]))
@@ -63,12 +68,12 @@ class Participants:
         meant = (request.cluster_id, request.to_node) == (self._identity.cluster_id, self._identity.node)
         if not meant or hosted is None or hosted.replica.replica != request.replica or not is_intact(hosted):
             return SplitReply(state=SplitReply.ABSENT)
-        if hosted.partition.split is not None:
+        if hosted.partition.split is not None:  # already sealed
             return self.of(hosted).status()
         if blocking_reason := self._lack_of_space(hosted):
             return SplitReply(state=SplitReply.BLOCKED, obstacle=blocking_reason)
         keys = KeyRange(request.low, request.high)
-        if not keys.can_cut(request.cut):
+        if not keys.can_cut(request.cut):  # such as a poll without a cut, which only looks for obstacles
             return SplitReply(state=SplitReply.IDLE)
         participant = self.of(hosted)
         split = Split(request.cut, request.left, request.right)
@@ -76,7 +81,10 @@ class Participants:
         return participant.status()
 
     def _lack_of_space(self, hosted: HostedReplica) -> str:
-        """Counts what the node's other splits will still write."""
+        """Return why the disk has no room for this split beside the node's other ones, or "" if it has.
+
+        A split writes the partition `COPIES` times: for the children's stores, and for their snapshots.
+        """
         needed = sum(each.bytes_to_write for each in self._running.values())
         if hosted not in self._running:
             needed += COPIES * hosted.store.space().live

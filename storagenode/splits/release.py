@@ -1,4 +1,12 @@
-"""Gives a sealed replica's disk space back once its children no longer depend on it."""
+"""Gives a sealed replica's disk space back once its children no longer depend on it.
+
+A split *seals* (closes) the parent partition and copies its items to two children. The parent stays for a while, as
+streams and indexes still read its *change rows*, the record of its writes. So it *releases* its items, and keeps only
+those rows and its metadata. `lineage.released_at` is the log position at which it did so, or 0 before that.
+
+`participant.py` calls `secure`, `shrink_store` and `shrink_snapshot` in this order, each until it succeeds. It keeps
+the result of `secure` in `parent.children_durable`.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +47,7 @@ class Release:
         return all(map(self._snapshot_position, children))
 
     async def shrink_store(self, parent: HostedReplica) -> None:
-        """Replace the store with a copy of its named rows and change rows. Raises OSError, StoreError."""
+        """Replace the store with a copy of its metadata and change rows. Raises OSError, StoreError."""
         assert parent.children_durable, "the only durable copy of the children's rows would be deleted"
         destination = Destination(parent.partition_id, parent.replica.replica, ALL_KEYS)
         async with self._copies.open(parent, [destination], KEPT) as copy:
@@ -51,14 +59,17 @@ class Release:
             )
 
     async def shrink_snapshot(self, parent: HostedReplica) -> bool:
-        """Replace a snapshot that may hold the children's rows. Returns False if that failed."""
+        """Replace a snapshot that may hold the children's rows. Return False only if that was tried and failed."""
         if self.is_complete(parent) or self.needs_entry(parent):
             return True
         await self._copier.take(parent)
         return self.is_complete(parent)
 
     def needs_entry(self, parent: HostedReplica) -> bool:
-        """Whether the log must advance first: a snapshot of this position may exist, and snapshots never change."""
+        """Return whether the leader must log another entry before the shrunken store can have a snapshot.
+
+        Snapshots are named by position and never change, and one of the full store may exist at this position.
+        """
         return parent.partition.applied.position == parent.partition.lineage.released_at
 
     def is_complete(self, parent: HostedReplica) -> bool:
@@ -66,7 +77,7 @@ class Release:
         return parent.children_durable and 0 < parent.partition.lineage.released_at < self._snapshot_position(parent)
 
     def _snapshot_position(self, hosted: HostedReplica) -> int:
-        """Of the newest snapshot that the log has recorded; 0 if there is none."""
+        """Return the position of the newest snapshot that the log has recorded; 0 if there is none."""
         if hosted.dropped:
             return 0
         recorded = self._log.snapshot_position(hosted.partition_id)
@@ -75,7 +86,7 @@ class Release:
 
 
 async def _finish(parent: HostedReplica, copy: LiveCopy) -> Staged | None:
-    """Return the copy, unless entries wait to be applied, which the new machine would lose."""
+    """Mark the copy as released and return it. Return None if entries wait to be applied: the swap would lose them."""
     parent.applying.flush()
     copy.check()
     return None if parent.applying.entries else copy.finish(release_batch(parent.store))

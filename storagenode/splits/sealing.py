@@ -1,4 +1,11 @@
-"""Proposes a SEAL entry, and holds the partition's requests until its children serve."""
+"""Proposes a SEAL entry, and holds the partition's requests until its children serve.
+
+When a partition splits, this log entry closes it and passes its keys to two new partitions, its *children*. The leader
+(`coordinator.py`) calls `seal` once the replicas have copied their rows. Requests that arrive meanwhile are held and
+then refused. By that time the refusal names the children, so the router's retry succeeds at once.
+
+An *epoch* is a Raft term, the *founders* are the children's first voters, and the *cut* is the key that divides them.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +27,10 @@ _log = logging.getLogger(__name__)
 
 
 class Sealing:
-    """`beat_soon` sends an early heartbeat. Heartbeats carry the commit, find the new children and grant leases."""
+    """Seals partitions that this node leads.
+
+    `beat_soon` sends an early heartbeat. Heartbeats carry the commit, find the new children and grant leases.
+    """
 
     def __init__(self, replicas: ReplicaDirectory, clock: Clock, beat_soon: Callable[[], None]) -> None:
         self._replicas = replicas
@@ -28,7 +38,7 @@ class Sealing:
         self._beat_soon = beat_soon
 
     async def seal(self, hosted: HostedReplica, command: SealCommand) -> None:
-        """Returns when the children serve or the leadership is lost.
+        """Seal the partition. Return when the children serve or the leadership is lost.
 
         Reads wait too: once the entry is committed, the children may accept writes on other nodes.
         """
@@ -37,9 +47,10 @@ class Sealing:
         assert (command.position, command.epoch) == (hosted.next_position, replica.epoch), "a seal names its own entry"
         assert command.founder(command.leader) is not None, "the children's first leader is among their founders"
         assert command.keys.can_cut(command.split.cut), "each child gets some of the keys"
-        hosted.held = []
+        hosted.held = []  # while this is a list, the dispatcher adds a function for each request, which refuses it
         hosted.propose(encode_seal(command))
         while replica.role == "leader" and replica.epoch == command.epoch:
+            # `split` is set once the seal is applied. A locked replica lacks the encryption keys to apply it.
             if hosted.partition.split is not None or hosted.locked:
                 break
             await asyncio.sleep(STEP_SECONDS)
@@ -53,6 +64,7 @@ class Sealing:
             refuse()
 
     async def _await_children(self, command: SealCommand) -> None:
+        """Wait until both children lead on this node and hold their leases, for at most `HOLD_SECONDS`."""
         until = self._clock.boottime() + HOLD_SECONDS
         while self._clock.boottime() < until:
             if all(child is not None and child.may_read() for child in map(self._replicas.get, command.split.children)):

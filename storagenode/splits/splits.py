@@ -20,7 +20,12 @@ from trizone.storagenode.splits.sealing import Sealing
 
 
 class Splits:
-    """`registry` is built later, because its replicas send their events here."""
+    """The parts of one node that split partitions. `StorageNode` builds it.
+
+    `registry` returns the node's replica registry. It is a function because the registry is built later: its replicas
+    send their events to these parts. `beat_soon` sends an early heartbeat. While `has_clients()`, copying rows takes
+    only `COPIES_SHARE` of the node's time.
+    """
 
     def __init__(
         self,

@@ -1,5 +1,9 @@
 """Takes and revokes the checkpoints of a node's stores, as `storage.checkpoints.schedule` decides.
 
+Stores are not synced as they are written. A *checkpoint* is a synced state inside a store's LMDB file, to which it
+returns after a power cut. It *pins* its pages, so the file grows while it is written. *Revoking* gives the checkpoint
+up and frees them. A store is *unsaved* if no checkpoint has its latest writes.
+
 One loop watches the stores and revokes. Another takes checkpoints, one at a time, so a slow sync holds up neither.
 """
 
@@ -35,8 +39,8 @@ class _Seen:
 
     position: int
     applied_at: float
-    unsaved_since: float | None = None
-    not_before: float = 0.0
+    unsaved_since: float | None = None  # when it was first seen unsaved after the last checkpoint or revocation
+    not_before: float = 0.0  # the time of the next attempt, after a lack of space
 
 
 class Checkpointing:
@@ -45,9 +49,9 @@ class Checkpointing:
     def __init__(self, parts: NodeParts, schedule: Schedule) -> None:
         self._parts = parts
         self._schedule = schedule
-        self._touched = parts.replicas.watchlist(lambda _: False)
+        self._touched = parts.replicas.watchlist(lambda _: False)  # lists the replicas with events since its last call
         self._seen: dict[int, _Seen] = parts.replicas.notes()
-        self._due: dict[int, float] = parts.replicas.notes()  # by partition: how overdue it is
+        self._due: dict[int, float] = parts.replicas.notes()  # by partition: pinned bytes as a share of its budget
         self._syncing: HostedReplica | None = None
         self._wanted = asyncio.Event()
 
@@ -68,6 +72,7 @@ class Checkpointing:
         return seen is None or hosted.store.applied().position - seen.position >= ENTRIES_PER_CHECK
 
     async def _check(self, hosted: HostedReplica, checkpoints: Checkpoints) -> None:
+        """Note an unsaved store's progress, and queue or revoke its checkpoint if that is due."""
         now, position = self._parts.clock.boottime(), hosted.store.applied().position
         seen = self._seen.setdefault(hosted.partition_id, _Seen(position, now))
         if seen.position != position:
@@ -85,7 +90,7 @@ class Checkpointing:
     def _decide(
         self, hosted: HostedReplica, checkpoints: Checkpoints, seen: _Seen, now: float
     ) -> CheckpointStep | None:
-        """Return what is due, and queue a checkpoint."""
+        """Return the step that is due, if any. If it is TAKE, also queue the store for `run_syncs`."""
         assert seen.unsaved_since is not None
         try:
             live, pinned = hosted.store.space().live, checkpoints.pinned_bytes()

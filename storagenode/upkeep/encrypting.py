@@ -3,6 +3,10 @@
 A store is copied into a new file, since free pages keep old rows. Once no store is plain, the log begins a fresh
 segment, snapshots let the older ones go, and the trash is emptied. Every step follows from what is on the disk, so a
 restart just repeats the unfinished ones.
+
+*Plain* means not encrypted. `PlainData` (`self._plain`) tracks whether the disk may hold such data, and `is_watched`
+only on a node with a key service. Whoever sees some calls `found`, which raises the count `findings`, and so makes the
+clean-up start over. `record_gone` saves that the clean-up is complete.
 """
 
 from __future__ import annotations
@@ -75,6 +79,7 @@ class Encrypting:
                 self._not_before[hosted.partition_id] = self._clock.boottime() + RETRY_SECONDS
 
     async def _rewrite(self, hosted: HostedReplica) -> None:
+        """Copy all rows into an encrypted store and swap it in, unless the partition has split meanwhile."""
         if not has_room(self._space, Cause.ENCRYPTION, hosted.store.space().live):
             raise StoreFull("the disk has no space for a copy")
         destination, split = Destination(hosted.partition_id, hosted.replica.replica, ALL_KEYS), hosted.partition.split
@@ -88,6 +93,7 @@ class Encrypting:
                 self._snapshots.keeper.want(hosted)
 
     async def _remove_leftovers(self) -> None:
+        """Take the next step in removing plain data from the log and the trash, once all replicas are encrypted."""
         plain, log = self._plain, self._log
         if not self._replicas_are_encrypted() or self._space.short:
             return
@@ -96,14 +102,14 @@ class Encrypting:
             await self._flusher.flushed()
             log.begin_afresh()
             await self._flusher.flushed()
-        if not log.is_fresh:
+        if not log.is_fresh:  # older segments remain: ask for snapshots of the replicas that still need them
             for hosted in self._replicas:
                 covered = log.snapshot_position(hosted.partition_id)
                 segment = log.segment_needed(hosted.partition_id, covered + 1)
                 if segment is not None and segment < log.fresh_segment and hosted.store.applied().position > covered:
                     self._snapshots.keeper.want(hosted)
             return
-        await self._executor.run(partial(self._stores.empty_trash, 1 << 62))
+        await self._executor.run(partial(self._stores.empty_trash, 1 << 62))  # the bytes to free: everything
         if self._fresh_after == plain.findings and not self._stores.trash_bytes and self._replicas_are_encrypted():
             try:
                 plain.record_gone()
@@ -129,6 +135,7 @@ class Encrypting:
 
 
 async def _finish(hosted: HostedReplica, copy: LiveCopy) -> Staged:
+    """Verify the copy, and give it the store's position and any record that a split has deleted its items."""
     copy.check()
     copy.rows.verify()
     released = {layout.RELEASED_KEY: hosted.store.row(layout.RELEASED_KEY)}
@@ -140,7 +147,12 @@ def _has_plain_store(hosted: HostedReplica) -> bool:
 
 
 def _may_rewrite(hosted: HostedReplica) -> bool:
-    """Only when all later entries are encrypted. A split goes first, since it writes new files anyway."""
+    """Return whether a plain store may be encrypted now.
+
+    Its applied schema must have encryption, so that all later entries are encrypted. No other copy of it may be running
+    (`observers`) or await verification. A split goes first, since it writes new files anyway; it is over once this
+    replica has deleted its items (`released_at`).
+    """
     machine = hosted.partition
     if not _has_plain_store(hosted) or machine.applied_schema is None or machine.applied_schema.encryption is None:
         return False

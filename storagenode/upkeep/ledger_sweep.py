@@ -1,5 +1,9 @@
 """Deletes the expired rows of the ledger partitions that this node leads.
 
+The *ledger* is an internal table whose rows record the outcomes of transactions. An *attempt* is one try to run a
+transaction, and locks its items with *marks*. If its router dies, recovery commits or cancels the marks as the row
+says. `settling.py` periodically calls `next_expired`, and passes the result to `delete`.
+
 A committed row may go only once no partition holds a mark of its attempt: recovery would cancel such a mark. Under
 steady load one row expires for every transaction, so a slice of rows shares its calls and log entries.
 """
@@ -54,7 +58,7 @@ class LedgerSweep:
         self.walks: dict[int, _Walk] = {}  # by partition
 
     def next_expired(self, hosted: HostedReplica) -> list[Row]:
-        """The expired rows in the walk's next slice."""
+        """Advance the partition's walk by one slice, and return the expired rows in it."""
         walk = self.walks.setdefault(hosted.partition_id, _Walk())
         now = self._clock.boottime()
         if now < walk.not_before or not may_delete_by_age(self._clock):
@@ -81,7 +85,10 @@ class LedgerSweep:
             rows = self.next_expired(hosted)
 
     async def _delete_slice(self, rows: list[Row]) -> int:
-        """Returns the number of deletes that were answered."""
+        """Delete the rows whose marks are gone, and return the number of deletes that were answered.
+
+        Where this node cannot see that for itself, it first repeats the commit, which removes any mark that is left.
+        """
         table = self._requests.topology.internal_table(ledger.PURPOSE)
         assert table is not None, "the rows were read from it"
         finished: list[Row] = []
@@ -106,7 +113,7 @@ class LedgerSweep:
         return True
 
     async def _resend_commit(self, row: Row) -> bool:
-        """Whether every participant has confirmed the commit."""
+        """Send the commit to the partitions of the row's items again, and return whether all have confirmed it."""
         try:
             await finish(self._requests, row.attempt, row.items, commit=True)
         except ApiError as error:
@@ -116,12 +123,12 @@ class LedgerSweep:
 
 
 def _written_ms(stored: bytes, history: ClockHistory, now_ms: int) -> int:
-    """Return the time from which a row ages."""
-    time_ms = codec.stamp_milliseconds(codec.summary_of(stored)[2])
+    """Return the time of a row's last write, corrected if the partition's clock was ever set back (`rewinds`)."""
+    time_ms = codec.stamp_milliseconds(codec.summary_of(stored)[2])  # the third field is the write's timestamp
     return history.ages_from(codec.header_of(stored).position, time_ms, now_ms) if history.rewinds else time_ms
 
 
 def _deletion_id(row: Row) -> int:
     """The operation id for deleting this version of a row. With one, the deletes of a slice share log entries."""
     version = b"%b %d %d" % (row.transaction, row.at_ms, row.version)
-    return int.from_bytes(blake2b(version, digest_size=8).digest(), "big") or 1
+    return int.from_bytes(blake2b(version, digest_size=8).digest(), "big") or 1  # 0 would mean no id

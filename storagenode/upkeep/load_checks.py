@@ -1,4 +1,9 @@
-"""Verifies a store that a restore, an import or a backfill has just filled, when the job asks for it."""
+"""Verifies a store that a restore, an import or a backfill has just filled, when the job asks for it.
+
+The job repeats its Node/Verify call until the reply says `has_ended`. That only means that it need not wait any longer:
+damage is not reported to the job, but starts the replica's repair. A replica is skipped if it has no items
+(`log_only`), or fails `may_be_checked` because it is dropped, damaged, or without its store or encryption keys.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +43,8 @@ class LoadChecks:
         if (check := self._checks.get(hosted.partition_id)) is None:
             check = self._checks[hosted.partition_id] = self._tasks.essential(self._check(hosted))
         await asyncio.wait([check], timeout=ANSWER_AFTER_S)
-        # An impaired node serves no reads while others can, so no job waits for it.
+        # A `reason` means that this node is impaired, as by a slow disk. It then serves no reads while others can, so
+        # no job waits for it.
         has_ended = check.done() or bool(self._vitals.report.reason)
         if has_ended:
             self._checks.pop(hosted.partition_id, None)
@@ -57,7 +63,7 @@ class LoadChecks:
                 await steps.rest()
         except DAMAGE as error:
             hosted.found_damage(error)
-        except StoreError:  # its keys have gone
+        except StoreError:  # its encryption keys have gone
             return
 
 

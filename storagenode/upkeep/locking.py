@@ -1,6 +1,12 @@
 """Locks replicas when the key service refuses their keys, and unlocks them when the keys arrive.
 
 A locked replica logs, votes, leads and takes snapshots, but serves nothing (`state.locked`). It is not damaged.
+It cannot decrypt committed entries, so it stores them as they are. These *deferred* entries are replayed when the keys
+arrive. If they grow too large before that, a follower replaces its store with its leader's snapshot.
+
+The keys are a table's encryption keys. The *key ring* fetches them from the key service and caches them; a node without
+a key service has none. `store.keys.record` names the keys that a store needs, and is None without encryption. Keys may
+be *missing* on this node alone, so another replica should lead. If they are *refused*, the others are locked too.
 """
 
 from __future__ import annotations
@@ -41,16 +47,16 @@ class Locking:
         self._installer = installer
         self._settings = parts.settings
         self._woken = asyncio.Event()
-        self._ask_at: dict[HostedReplica, float] = {}  # of locked leaders
+        self._ask_at: dict[HostedReplica, float] = {}  # when each locked leader next tries to hand over
         self._turns: dict[HostedReplica, None] = {}  # the locked replicas, from the one that has waited longest
         self._broken: set[HostedReplica] = set()  # whose replay has failed since they last served
         self._is_fetching = False
         self._deferred: dict[HostedReplica, int] = {}  # bytes, when they were last counted
-        self._left_by_fetch: dict[HostedReplica, int] = {}  # deferred bytes
+        self._left_by_fetch: dict[HostedReplica, int] = {}  # the deferred bytes that remained after the last fetch
         self._refused: set[str] = set()  # ids of keys
 
     def wake(self) -> None:
-        """A replica was locked, or the ring has news."""
+        """Check the replicas now, because one was locked or the ring has news."""
         self._woken.set()
 
     async def run(self) -> None:
@@ -72,6 +78,7 @@ class Locking:
         await asyncio.sleep(0)
 
     def _follow_ring(self) -> None:
+        """Refresh each store's keys, lock the replicas that lack them, and drop unused or refused keys from memory."""
         ring, used = self._keys.ring, {}
         assert ring is not None
         for hosted in self._replicas:
@@ -97,7 +104,8 @@ class Locking:
         pause, until = IDLE_INTERVAL_S, self._clock.boottime() + STEP_SECONDS
         for hosted in locked:
             record = hosted.store.keys.record
-            if not (hosted.store.keys.missing or hosted.health.hides_rows):
+            if not (hosted.store.keys.missing or hosted.health.hides_rows):  # a badly damaged store awaits its repair
+                # Once this pass has used up its time, the remaining replicas only ask for another pass at once.
                 pause = min(pause, self._unlock(hosted) if self._clock.boottime() <= until else 0.0)
             if hosted.locked and not (record is not None and self._keys.refusal(record.keys)):
                 pause = min(pause, CHECK_SECONDS)
@@ -107,9 +115,10 @@ class Locking:
         return pause
 
     def _unlock(self, hosted: HostedReplica) -> float:
+        """Replay some deferred entries, and unlock after the last. Return the seconds until the next step is due."""
         machine, replica = hosted.partition, hosted.replica
         assert isinstance(machine, LockedMachine)
-        self._turns[hosted] = self._turns.pop(hosted)
+        self._turns[hosted] = self._turns.pop(hosted)  # move it to the end of the line
         try:
             hosted.applying.flush()
             if not machine.replay_some():
@@ -123,7 +132,8 @@ class Locking:
             self._space.write_failed(error)
             return CHECK_SECONDS
         except DAMAGE as error:
-            # Snapshots copy deferred rows unread. If the replay fails again after a repair, its own has the flaw too.
+            # Snapshots copy deferred rows unread. So if the replay fails again after a repair, the replica's own
+            # snapshot has the flaw too, and DIVERGED makes the next repair use a peer's.
             reason = f"its deferred entries cannot be applied ({error})"
             hosted.events.damaged(hosted, Damage.DIVERGED if hosted in self._broken else Damage.STORE, reason)
             self._broken.add(hosted)
@@ -159,6 +169,7 @@ class Locking:
         growing = [each for each, size in self._deferred.items() if size > max(before.get(each, size), least)]
 
         def gain(hosted: HostedReplica) -> float:
+            """Estimate the bytes that a fetch frees for each byte that it downloads."""
             return _deferred_bytes(hosted) / (hosted.partition.applied.size + settings.log_segment_bytes)
 
         if (hosted := max(filter(self._may_fetch, growing), key=gain, default=None)) is not None:
@@ -169,7 +180,10 @@ class Locking:
             self._tasks.essential(self._fetch(hosted, hosted.replica.leader))
 
     def _may_fetch(self, hosted: HostedReplica) -> bool:
-        """A fetch that freed nothing, as from a locked leader, is repeated only once the entries have doubled."""
+        """Return whether this is a follower that could shed its deferred entries by fetching its leader's snapshot.
+
+        A fetch that freed nothing, as from a locked leader, is repeated only once the entries have doubled.
+        """
         replica, keys, deferred = hosted.replica, hosted.store.keys, _deferred_bytes(hosted)
         if replica.leader in (0, replica.replica) or replica.wanted_snapshot is not None or hosted.health.is_damaged:
             return False

@@ -97,6 +97,7 @@ class Repairs:
             return 0
         unapplied = range(hosted.partition.applied.position + 1, hosted.replica.commit + 1)
         segment_of = partial(self._log.segment_needed, hosted.partition_id)
+        # Segments rise with positions. A position that has no segment sorts after the damaged one.
         count = bisect_right(unapplied, error.segment, key=lambda position: segment_of(position) or error.segment + 1)
         return unapplied[count - 1] if count else hosted.replica.commit
 
@@ -241,12 +242,12 @@ class Repairs:
             return pause_s
         outcomes = await self._ask_peers(hosted)
         while hosted.health.is_damaged and not hosted.dropped:
-            if outcomes <= {FetchOutcome.REFUSED, FetchOutcome.DAMAGED}:
+            if outcomes <= {FetchOutcome.REFUSED, FetchOutcome.DAMAGED}:  # no peer has an intact snapshot
                 await self._declare_beyond_repair(hosted)
                 break
             self._block(hosted, NEEDS_SPACE if FetchOutcome.NO_SPACE in outcomes else NEEDS_PEER)
             if not outcomes <= {FetchOutcome.REFUSED, FetchOutcome.UNANSWERED, FetchOutcome.ENDED}:
-                break
+                break  # asking again could repeat a download, so the caller waits out the pause
             await asyncio.sleep(RETRY_INTERVAL_S)
             pause_s -= RETRY_INTERVAL_S
             if pause_s <= 0 or hosted.replica.leading is not None:

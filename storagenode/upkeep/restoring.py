@@ -1,6 +1,8 @@
 """Restores stores from their snapshots after the start, so that the node's other partitions need not wait for them.
 
-Such a replica logs and votes, but neither campaigns nor asks its leader for a snapshot until then.
+A power cut can cost a replica its store. The start restores only a limited number of bytes, and marks the other
+replicas as *postponed*. Such a replica logs and votes, but neither campaigns nor asks its leader for a snapshot until
+its own has been tried. The node runs `restore_postponed` once, in the background.
 """
 
 from __future__ import annotations
@@ -30,8 +32,8 @@ async def restore_postponed(parts: NodeParts, copier: SnapshotCopier) -> None:
 
 
 async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedReplica, snapshot: Snapshot) -> bool:
-    """Return False if the disk lacks space."""
-    build = partial(copier.restore, hosted, snapshot, verifies=False)  # the scrub does, as after a start
+    """Restore one store, or fall back to another source. Return False, for a retry, only if the disk lacks space."""
+    build = partial(copier.restore, hosted, snapshot, verifies=False)  # the background scrub checks the rows later
     size = snapshot.manifest.row_bytes or snapshot.manifest.size
     try:
         await parts.replacer.replace(hosted, Replacement(Cause.POSTPONED, build, partial(_awaits, hosted), size))
@@ -45,14 +47,14 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
             return False
         if _awaits(hosted):
             await parts.executor.run(partial(reject_snapshot, parts.folder, snapshot, error))
-    if _awaits(hosted):
+    if _awaits(hosted):  # a successful swap ends the wait, so the snapshot was of no use
         hosted.store_state = hosted.store_state.stop_waiting(Cause.POSTPONED)
         if choose_sources(Offers(hosted.replica.first_position, hosted.store.applied().position)):
-            hosted.state_restored()
+            hosted.state_restored()  # the log reaches back far enough to be replayed into the present store
         else:
             log_lost_state(hosted.partition_id, hosted.replica.first_position)
             hosted.touch()
-            hosted.events.install(hosted)
+            hosted.events.install(hosted)  # fetch the leader's snapshot
     return True
 
 

@@ -1,4 +1,10 @@
-"""Frees the memory with which a partition recognises retries, once no later writes push its contents out."""
+"""Frees the memory with which a partition recognises retries, once no later writes push its contents out.
+
+Each write has an *operation id*, which the partition remembers so that a retry is not applied twice. `deduplication`
+holds the ids of `applied` writes, of those `in_flight`, and of `unwritten` ones, which were answered without a log
+entry. Old ids normally expire as new writes arrive. On an idle partition, the leader logs a FORGET entry instead, which
+drops the applied ids on all replicas. Unwritten ids are only in one node's memory, and need no entry.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +17,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.state.commands.forgetting import FORGET_PAYLOAD
 
 QUIET_S: Final = 120.0
-"""More than the 90 s for which a retry is recognised. The event loop measures it, so no calendar can shorten it."""
+"""More than the 90 s for which a retry is recognised. The event loop measures it, so no clock change can shorten it."""
 
 
 class LastWrite(NamedTuple):
@@ -47,7 +53,7 @@ class RetryExpiry:
                     await asyncio.sleep(0)
 
     def _may_forget(self, hosted: HostedReplica) -> bool:
-        """Return whether this leader has ids, and has applied all that precede its next entry."""
+        """Return whether this is a serving, unsplit leader that has applied ids, none in flight, and can log FORGET."""
         known = hosted.partition.deduplication
         if not known.applied or known.in_flight:
             return False

@@ -1,4 +1,9 @@
-"""Sets back the clocks of the partitions that this node leads, if they lie in the future (`state/clock_history.py`)."""
+"""Sets back the clocks of the partitions that this node leads, if they lie in the future (`state/clock_history.py`).
+
+A partition gives each write a *stamp*, a timestamp that normally only rises, and its *clock* is the last stamp. So one
+leader with a wrong wall clock could leave it in the future for years. A REWIND log entry sets it back on all replicas,
+and is recorded in `clock.history`. Stored items keep their stamps.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.state.clock_history import is_future
 
 CHECK_INTERVAL_S: Final = 10.0
-"""For partitions without writes. A write checks its own partition first."""
+"""How often all partitions are checked, for those without writes. A write checks its own partition first."""
 
 _log = logging.getLogger(__name__)
 
@@ -44,7 +49,9 @@ class Rewinding:
         partition = hosted.partition
         clock, seal = partition.items.clock, partition.lineage.seal
         clock_ms = stamp_milliseconds(clock.last_stamp)
-        if seal is not None:  # its stamp stays as the children inherit it, so only the history shows a rewind
+        if seal is not None:
+            # The partition has split. Its last stamp no longer changes, because its children inherit it. So take the
+            # clock from the last rewind after the split, if there was one.
             later = [rewind.to_ms for rewind in clock.history.rewinds if rewind.position > seal.position]
             clock_ms = later[-1] if later else max(clock_ms, seal.wall_ms)
         if not is_future(clock_ms, wall_ms) or clock.rewind_in_flight or hosted.dropped:

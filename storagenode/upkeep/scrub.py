@@ -133,7 +133,7 @@ class Scrub:
                     return
                 self.rows_checked += walk.rows - rows_counted
                 rows_counted = walk.rows
-                if walk.whole:
+                if walk.whole:  # it has seen the last row
                     self.replicas_checked += 1
                     self.damaged_rows += walk.damaged_rows
                     require_intact(walk, hosted.store)
@@ -159,7 +159,7 @@ class Scrub:
                     resume_at, size = await self._executor.run(check)
                     self.log_bytes_checked += size
                     await self._pace.take(size)
-                    if not resume_at:
+                    if not resume_at:  # the end of the segment
                         break
             except LogTrimmed:
                 continue
@@ -185,7 +185,7 @@ class Scrub:
             # Only unsplit partitions are compared: sealed replicas release their rows at different times.
             if not hosted.owns_keys or hosted.health.is_damaged:
                 continue
-            known = hosted.partition.row_sums.known()
+            known = hosted.partition.row_sums.known()  # by log position
             if self._agreed.get(hosted.partition_id) == (max(known), hosted.replica.membership.version):
                 continue  # nothing was written since
             own_sums[hosted.partition_id] = known
@@ -236,7 +236,7 @@ class Scrub:
                 )
             return
         self._undecided.pop(hosted.partition_id, None)
-        if not verdict.odd:  # no replica is outvoted
+        if not verdict.odd:  # the id of the outvoted replica, or 0 for none
             newest, membership = max(sums[hosted.replica.replica]), hosted.replica.membership
             if sums.keys() == set(membership.replicas()) and all(newest in each for each in sums.values()):
                 self._agreed[hosted.partition_id] = newest, membership.version

@@ -75,7 +75,7 @@ class TransactionResolver:
             partition = hosted.partition_id
             if hosted.partition.marks and hosted.partition.split is None:
                 self._sweep_marks(hosted, previous.get(partition, {}))
-            if not hosted.owns_keys:
+            if not hosted.owns_keys:  # it is no serving leader, or a split is closing or has closed it
                 self._ledger.walks.pop(partition, None)
             elif _is_ledger(hosted):
                 self._sweep_ledger(hosted)
@@ -128,6 +128,7 @@ class TransactionResolver:
         """
 
         def is_news(row: Row) -> bool:
+            """Remember the ledger row's version, and return whether it has changed, which is a sign of life."""
             before, watch.version = watch.version, row.version
             return before != row.version
 

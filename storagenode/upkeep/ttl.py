@@ -5,6 +5,9 @@ backfill of that index, if the setting has changed, and then deletes the items t
 
 Each item is rechecked when its delete is evaluated, since an update may have changed its expiry time. The delete is an
 ordinary log entry, flagged as written by the service.
+
+`partition.expiry` is None without time to live, and `is_whole` once its backfill is complete. `hosted.owns_keys` says
+that the replica is a serving leader that no split is closing. Both can change at any `await`.
 """
 
 from __future__ import annotations

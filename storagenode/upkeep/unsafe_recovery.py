@@ -4,6 +4,8 @@ With the node stopped, a membership with the survivor as sole voter is appended 
 that the lost replicas could have reached. On start, the replica elects itself, commits its whole log and adds new
 replicas. Writes that only the lost replicas acknowledged are lost, and unacknowledged writes may commit. It therefore
 needs an explicit order that names the partition and replica.
+
+An *epoch* is a Raft term. The command `trizone node recover` (`trizone/cli/node_recovery.py`) uses this module.
 """
 
 from __future__ import annotations
@@ -60,7 +62,10 @@ class StoppedNode:
     """The log of a stopped node, opened only for recovery. The caller must hold the folder's lock."""
 
     def __init__(self, disk: Disk, data: str, segment_bytes: int, *, may_have_lost: bool = False) -> None:
-        """Raises RecoveryRefused, LogError, OSError."""
+        """Open the log in the folder `data`. Raises RecoveryRefused, LogError, OSError.
+
+        A log with fewer flushes than the node once counted has lost writes, and is refused unless `may_have_lost`.
+        """
         self._disk, self._data = disk, data
         content = read_file(disk, f"{data}/{FILE_NAME}")
         if content is None or not has_log(disk, f"{data}/log"):
@@ -99,7 +104,8 @@ class StoppedNode:
         """
         healths = load_healths(self._disk, self._data)
         for survivor in self.check(orders):
-            healths.pop(survivor.replica, None)  # if it differed from the lost replicas, it would wait for them
+            # Forget recorded damage. A replica that differed from the lost ones would wait for a repair from them.
+            healths.pop(survivor.replica, None)
             epoch = survivor.epoch + AHEAD
             alone = Membership(
                 (survivor.replica,), survivor.membership.version + AHEAD, (Member(survivor.replica, self.node),)
@@ -122,7 +128,7 @@ class StoppedNode:
         ends = {(each.partition, each.replica): each.last_position for each in self._found.values()}
         snapshots, newer = SnapshotFolder(self._disk, f"{self._data}/snapshots"), set()
         snapshots.open()
-        for ids in stores.existing():
+        for ids in stores.existing():  # (partition, replica)
             if ids not in ends or not self._stop.trusted or _applied(stores, *ids) > ends[ids]:
                 stores.retire(*ids)
                 newer.add(ids[0])
@@ -155,13 +161,14 @@ class StoppedNode:
 
 
 def _applied(stores: Stores, partition: int, replica: int) -> int:
-    """0 for a damaged store, which the node sets aside by itself."""
+    """Return the store's applied position, or 0 for a damaged store, which the node sets aside by itself."""
     with suppress(StoreBroken), closing(stores.open(partition, replica)) as store:
         return store.applied().position
     return 0
 
 
 def _survivor(found: RecoveredReplica) -> Survivor:
+    """Describe a replica by the last membership and the highest epoch in its log."""
     memberships = log_summary(found).memberships
     membership = memberships[-1][1] if memberships else founding_membership(found)
     last_epoch = found.epochs[-1][0] if found.epochs else found.snapshot_epoch

@@ -22,7 +22,11 @@ from trizone.storagenode.upkeep.ttl import TimeToLive
 
 
 class NodeUpkeep:
-    """`received` counts the node's requests, to which the scrub gives way. The node runs `loops`."""
+    """The maintenance jobs of one node, which runs each function in `loops` as a task.
+
+    `calls` sends requests to other partitions. `received` counts the node's requests, to which the *scrub*, a slow
+    search for damaged data, gives way. `schedule` decides when stores are synced; an ephemeral node never syncs them.
+    """
 
     def __init__(
         self, parts: NodeParts, snapshots: Snapshots, calls: Executor, received: Callable[[], int], schedule: Schedule
@@ -31,8 +35,8 @@ class NodeUpkeep:
         self.scrub = Scrub(parts, self.repairs, LoadDetector(parts.clock, received))
         self.settling = TransactionResolver(parts, calls)
         self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval)
-        self.locking = Locking(parts, snapshots.installer)
-        self.rewinding = Rewinding(parts)
+        self.locking = Locking(parts, snapshots.installer)  # of replicas that lack their encryption keys
+        self.rewinding = Rewinding(parts)  # of partitions' clocks that are in the future
         self.loops = [self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run]
         self.loops += [self.rewinding.run, partial(restore_postponed, parts, snapshots.copier)]
         self.loops.append(RetryExpiry(parts).run)
